@@ -84,8 +84,8 @@ impl Registry {
                 "the registry has effects for {name}, but not that workload"
             )));
         }
-        workloads::registry::declare(self.effects);
-        systems::protocol::extend(self.protocols);
+        workloads::registry::declare_effects(self.effects);
+        systems::protocol::register_protocols(self.protocols);
         workloads::registry::extend(self.workloads, self.checkers);
         Ok(())
     }

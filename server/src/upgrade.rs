@@ -12,7 +12,7 @@ use crate::types::{GroupId, NodeId};
 
 /// Allows all features in a data directory, and returns its node. The version is written last, so an
 /// interrupted call can be repeated.
-pub(crate) fn finish(path: &Path) -> Result<NodeId, BackupError> {
+pub(crate) fn finish_upgrade(path: &Path) -> Result<NodeId, BackupError> {
     let (_, cluster, node) = DataDir::inspect(path)?;
     let data = DataDir::open(path, &cluster, node)?;
     if !data.requires_identity() {
@@ -32,18 +32,18 @@ fn write_identity(data: &DataDir) -> Result<(), BackupError> {
     let founders = data.founders_or_copy()?;
     let founders = founders.unwrap_or_else(|| FoundersRecord::new(Standing::Bootstrapping));
     let owner = data.state_owner();
-    let unlisted = |source| BackupError::Io { what: "list", path: data.state(), source };
+    let unlisted = |source| BackupError::Io { what: "list", path: data.state_path(), source };
     let mut states = Vec::new();
-    for entry in fs::read_dir(data.state()).map_err(unlisted)? {
+    for entry in fs::read_dir(data.state_path()).map_err(unlisted)? {
         let entry = entry.map_err(unlisted)?;
         if let Ok(group) = entry.file_name().to_string_lossy().parse().map(GroupId) {
             owner.check(&entry.path(), false)?;
-            RocksdbStateStore::examine(&entry.path(), &owner.cluster, group)?;
+            RocksdbStateStore::read_last_applied(&entry.path(), &owner.cluster, group)?;
             states.push((group, entry.path()));
         }
     }
     for (group, path) in states {
-        RocksdbStateStore::adopt(&path, &owner, group)?;
+        RocksdbStateStore::assign_owner(&path, &owner, group)?;
     }
     Ok(data.log_owner_file().write(&founders)?)
 }

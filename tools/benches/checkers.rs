@@ -7,7 +7,7 @@ use std::io::Cursor;
 
 use divan::counter::{BytesCount, ItemsCount};
 use divan::{Bencher, black_box};
-use synthetic::{SyntheticOptions, generate, synthetic, to_events};
+use synthetic::{SyntheticOptions, find_synthetic_model, generate, to_events};
 use workloads::checker::linearizable::Unlimited;
 use workloads::checker::online::Watcher;
 use workloads::checker::{CheckOptions, Verdict, checker};
@@ -33,7 +33,7 @@ fn history(model: &str, violation: Option<&str>) -> Vec<Operation> {
         at: 0.5,
         seed: 1,
     };
-    let model = synthetic(model).expect("the model is known");
+    let model = find_synthetic_model(model).expect("the model is known");
     let violation = violation.map(|it| model.violation(it).expect("the violation is known"));
     generate(model, violation, &options).expect("the violation has a place").0
 }
@@ -126,7 +126,7 @@ fn search(bencher: Bencher<'_, '_>, operations: usize) {
         at: 0.5,
         seed: 1,
     };
-    let model = synthetic("cas-register").expect("the model is known");
+    let model = find_synthetic_model("cas-register").expect("the model is known");
     let mut history = generate(model, None, &options).expect("nothing is planted").0;
     for operation in &mut history {
         operation.invoked = one_of_five(&operation.invoked);
@@ -151,7 +151,7 @@ fn online(bencher: Bencher<'_, '_>, concurrency: usize) {
         at: 0.5,
         seed: 1,
     };
-    let model = synthetic("register").expect("the model is known");
+    let model = find_synthetic_model("register").expect("the model is known");
     let history = generate(model, None, &options).expect("nothing is planted").0;
     let events: Vec<Event> = to_events(&history);
     bencher.counter(ItemsCount::new(events.len())).bench(|| {

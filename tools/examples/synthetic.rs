@@ -14,7 +14,7 @@ use std::io::{BufWriter, Write, stdout};
 use std::process::ExitCode;
 use std::str::FromStr;
 
-use synthetic::{SYNTHETIC, SyntheticOptions, generate, synthetic, to_events};
+use synthetic::{SYNTHETIC, SyntheticOptions, find_synthetic_model, generate, to_events};
 use workloads::history::jsonl::write_event;
 
 const USAGE: &str = "expected MODEL [--operations 1000] [--concurrency 10] [--crash-rate 0.0] \
@@ -29,7 +29,8 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
         }
         return Ok(ExitCode::SUCCESS);
     };
-    let model = synthetic(&name).ok_or("no such model\nhint: without arguments, all are listed")?;
+    let model = find_synthetic_model(&name)
+        .ok_or("no such model\nhint: without arguments, all are listed")?;
     let mut options = SyntheticOptions {
         operations: 1000,
         concurrency: 10,

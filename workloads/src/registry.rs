@@ -50,7 +50,7 @@ pub fn extend(workloads: Vec<Workload>, checkers: Vec<CheckerInfo>) {
 static DECLARED: OnceLock<BTreeMap<&'static str, Effects>> = OnceLock::new();
 
 /// Declares the effects of added workloads, by their names. Only the first call counts.
-pub fn declare(effects: BTreeMap<&'static str, Effects>) {
+pub fn declare_effects(effects: BTreeMap<&'static str, Effects>) {
     DECLARED.get_or_init(|| effects);
 }
 
@@ -60,7 +60,7 @@ pub fn effects(workload: &str) -> &'static Effects {
 }
 
 /// The built-in workloads, and the added ones.
-pub fn all() -> impl Iterator<Item = &'static Workload> {
+pub fn all_workloads() -> impl Iterator<Item = &'static Workload> {
     WORKLOADS.iter().copied().chain(ADDED.get().into_iter().flat_map(|(workloads, _)| workloads))
 }
 
@@ -71,7 +71,7 @@ pub fn checkers() -> impl Iterator<Item = &'static CheckerInfo> {
 
 /// Finds a workload by its name.
 pub fn workload(name: &str) -> Option<&'static Workload> {
-    all().find(|workload| workload.name == name)
+    all_workloads().find(|workload| workload.name == name)
 }
 
 /// Finds the checker of a property of a model, or that of its first property.

@@ -23,7 +23,10 @@ pub(crate) fn memory_budget(bytes: usize) -> String {
     match bytes.trailing_zeros() {
         20.. => format!("the memory budget of {} MiB", bytes >> 20),
         10..20 => format!("the memory budget of {} KiB", bytes >> 10),
-        _ => format!("the memory budget of {}", workloads::plural::counted(bytes as u64, "byte")),
+        _ => format!(
+            "the memory budget of {}",
+            workloads::plural::format_count(bytes as u64, "byte")
+        ),
     }
 }
 

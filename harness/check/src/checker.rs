@@ -33,7 +33,7 @@ impl Checker {
     }
 
     /// The property in a sentence.
-    pub(crate) fn about(&self) -> &'static str {
+    pub(crate) fn description(&self) -> &'static str {
         match self {
             Checker::Known(info, _) => info.about,
             Checker::Own(_) => {

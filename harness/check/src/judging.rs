@@ -17,7 +17,7 @@ use crate::history::Source;
 use crate::interrupt::STOPPED;
 use crate::memory;
 use crate::promise::Part;
-use crate::spending::{Ended, Spending, watched};
+use crate::spending::{Ended, Spending, run_with_watchdog};
 
 /// A history to check, with the options of the check.
 #[derive(Clone)]
@@ -84,14 +84,14 @@ pub(crate) struct Spent {
 }
 
 /// Executes a job within its budgets.
-pub(crate) fn judge(job: &Job, interrupted: &Arc<AtomicBool>) -> anyhow::Result<Judged> {
+pub(crate) fn run_check_job(job: &Job, interrupted: &Arc<AtomicBool>) -> anyhow::Result<Judged> {
     memory::forget_peak();
-    let cpu = memory::cpu();
+    let cpu = memory::cpu_time();
     let spending = Arc::new(Spending::begin(job.time, job.memory, Arc::clone(interrupted)));
     let name = job.source.name();
     let theirs = job.clone();
     let work = move |spending: &Spending| read_and_judge(&theirs, spending, cpu);
-    let ended = watched(&spending, &name, work).context("cannot start a thread")?;
+    let ended = run_with_watchdog(&spending, &name, work).context("cannot start a thread")?;
     let mut judged = match ended {
         Ended::Done(judged) => judged?,
         Ended::Panicked => return Err(CheckerPanicked.into()),
@@ -111,8 +111,8 @@ pub(crate) fn judge(job: &Job, interrupted: &Arc<AtomicBool>) -> anyhow::Result<
         judged.check = part.labelled(judged.check);
     }
     judged.spent.seconds = spending.elapsed().as_secs_f64();
-    judged.spent.cpu_seconds = (memory::cpu() - cpu).as_secs_f64();
-    judged.spent.peak_memory_bytes = memory::peak();
+    judged.spent.cpu_seconds = (memory::cpu_time() - cpu).as_secs_f64();
+    judged.spent.peak_memory_bytes = memory::peak_resident_bytes();
     Ok(judged)
 }
 
@@ -127,11 +127,12 @@ fn read_and_judge(job: &Job, spending: &Spending, cpu: Duration) -> anyhow::Resu
     let history = job.source.operations(job.checker.ignores_times(), spending)?;
     let Recording { mut operations, events, mut notes } = history.recording;
     if let Some(part) = job.part {
-        operations.retain(|operation| part.clients.have(Process::Client(operation.process)));
+        operations
+            .retain(|operation| part.clients.contains_process(Process::Client(operation.process)));
     }
     let spent = Spent {
         read_seconds: spending.elapsed().as_secs_f64(),
-        read_cpu_seconds: (memory::cpu() - cpu).as_secs_f64(),
+        read_cpu_seconds: (memory::cpu_time() - cpu).as_secs_f64(),
         ..Spent::default()
     };
     let (mut contradiction, mut proved) = (None, None);

@@ -17,12 +17,12 @@ fn main() {
     let tally = match Cli::try_parse() {
         Ok(Cli { args }) => check::commands::check(&args, env!("CARGO_PKG_VERSION"))
             .unwrap_or_else(|error| {
-                output::note(&format!("error: {}", output::chain(error.as_ref())));
+                output::note(&format!("error: {}", output::format_error_chain(error.as_ref())));
                 Tally::from(Exit::BadUsage)
             }),
         Err(error) => {
             let _ = error.print();
-            if error.use_stderr() { Tally::from(Exit::BadUsage) } else { Tally::done() }
+            if error.use_stderr() { Tally::from(Exit::BadUsage) } else { Tally::single_success() }
         }
     };
     std::process::exit(tally.exit_code());

@@ -11,7 +11,7 @@ use report::exit_code::{Exit, Tally};
 use report::stdout;
 use serde_json::Value;
 use workloads::checker::{Verdict, checker};
-use workloads::plural::counted;
+use workloads::plural::format_count;
 
 use crate::args::CheckArgs;
 use crate::history::read_text;
@@ -77,14 +77,14 @@ pub(crate) fn check(args: &CheckArgs, path: &Path) -> anyhow::Result<Tally> {
     }
     stdout::print(&numbers.text(), &mut tally);
     for (what, number) in &not_judged {
-        let rows = counted(*number, "row");
+        let rows = format_count(*number, "row");
         stdout::print(
             &format!("NOT CHECKED  {rows}: there is no checker for {what}\n"),
             &mut tally,
         );
     }
     if numbers.decided == 0 {
-        let rows = counted(rows.len() as u64, "row");
+        let rows = format_count(rows.len() as u64, "row");
         stdout::print(&format!("NOTHING DECIDED  the table has {rows}\n"), &mut tally);
         tally.add(Exit::Unknown);
     }

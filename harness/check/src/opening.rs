@@ -3,7 +3,7 @@
 
 use record::output;
 use workloads::checker::{Check, Verdict, doubt_vacuous};
-use workloads::history::{Event, EventOrder, RecordingError, examine};
+use workloads::history::{Event, EventOrder, RecordingError, check_stream_part};
 
 /// Number of events that are examined together.
 const EVENTS: usize = 10_000;
@@ -49,7 +49,7 @@ impl Opening {
         if events.is_empty() {
             return Ok(());
         }
-        let mut examined = examine(&events, self.order)?;
+        let mut examined = check_stream_part(&events, self.order)?;
         if examined.is_out_of_order && !std::mem::replace(&mut self.is_out_of_order, true) {
             examined.notes.push(
                 "times go back, but a stream is checked in the order of its lines; `check` orders \
@@ -71,7 +71,7 @@ impl Opening {
     }
 
     /// The reason why a stream without violations is not known to be valid.
-    pub(crate) fn doubt(self) -> Option<String> {
+    pub(crate) fn unknown_reason(self) -> Option<String> {
         let order = || "the lines are not in the order of the times".to_owned();
         self.vacuous.or_else(|| self.is_out_of_order.then(order))
     }

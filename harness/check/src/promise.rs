@@ -37,14 +37,14 @@ impl Promise {
                 .with_context(|| format!("run.json: unknown read mode {mode}"))?,
         };
         let property = given("property").map(|name| {
-            offered(workload)
+            checkable_properties(workload)
                 .find(|offered| name == offered)
                 .with_context(|| format!("run.json: unknown property {name}"))
         });
         Ok(Promise { read_mode, property: property.transpose()? })
     }
 
-    /// The expected properties of a workload. Not empty if the property is [`offered`] for it.
+    /// The expected properties of a workload. Not empty if the property is [`checkable_properties`] for it.
     pub fn expectations(self, workload: &Workload) -> Vec<Expectation> {
         let expectations = match self.read_mode {
             ReadMode::Linearizable => workload.expectations,
@@ -110,7 +110,8 @@ pub fn parts_of_run(folder: &Path, info: &RunInfo) -> anyhow::Result<Vec<Part>> 
     );
     let mut parts = Vec::new();
     for (part, clients) in recorded.into_iter().zip(Clients::divide(&counts)) {
-        let workload = without_operations(recorded_run::part(folder, &part.name)?, left_out);
+        let workload =
+            without_operations(recorded_run::read_part_workload(folder, &part.name)?, left_out);
         let mut alone = info.clone();
         alone.options["property"] = part.property.into();
         parts.push(Part { workload, promise: Promise::of_run(&alone, workload)?, clients });
@@ -136,7 +137,7 @@ pub fn expectations_of_run(folder: &Path) -> anyhow::Result<Vec<Expectation>> {
 }
 
 /// The properties against which runs of a workload can be checked.
-pub fn offered(workload: &Workload) -> impl Iterator<Item = &'static str> {
+pub fn checkable_properties(workload: &Workload) -> impl Iterator<Item = &'static str> {
     let judges = |it: &&CheckerInfo| {
         workload.expectations.iter().any(|expected| it.models.contains(&expected.model))
     };
@@ -163,7 +164,7 @@ pub fn checks(
         .collect();
     // The commands of a test template have a check of their own.
     if !workload.expectations.is_empty() || !workload.required.is_empty() {
-        checks.push(workloads::checker::exercised(&operations, workload.required));
+        checks.push(workloads::checker::check_exercised(&operations, workload.required));
     }
     checks
 }

@@ -48,7 +48,7 @@ impl Spending {
             began: Instant::now(),
             time,
             memory,
-            resident: AtomicUsize::new(memory::resident()),
+            resident: AtomicUsize::new(memory::resident_bytes()),
             measured: AtomicU64::new(0),
             interrupted,
             events: AtomicU64::new(0),
@@ -86,8 +86,8 @@ impl Spending {
     fn progress(&self) -> String {
         let events = self.events.load(Ordering::Relaxed);
         let doing = match events & ALL_READ {
-            0 => format!("reading: {}", plural::counted(events, "event")),
-            _ => format!("checking {}", plural::counted(events & !ALL_READ, "event")),
+            0 => format!("reading: {}", plural::format_count(events, "event")),
+            _ => format!("checking {}", plural::format_count(events & !ALL_READ, "event")),
         };
         format!(
             "{doing}, {} s of {} s, {} MiB of {} MiB",
@@ -107,7 +107,7 @@ impl Budget for Spending {
         // On a busy machine the supervising thread may be late with its measurement.
         let now = self.elapsed().as_millis() as u64;
         if self.measured.fetch_max(now, Ordering::Relaxed) < now {
-            self.resident.fetch_max(memory::resident(), Ordering::Relaxed);
+            self.resident.fetch_max(memory::resident_bytes(), Ordering::Relaxed);
         }
         // A table of the checker may double before its next question.
         let growth = (bytes / 4).min(self.memory / 12);
@@ -131,7 +131,7 @@ pub(crate) enum Ended<T> {
 }
 
 /// Runs work on a separate thread, shows its progress, and abandons it if it does not stop.
-pub(crate) fn watched<T: Send + 'static>(
+pub(crate) fn run_with_watchdog<T: Send + 'static>(
     spending: &Arc<Spending>,
     name: &str,
     work: impl FnOnce(&Spending) -> T + Send + 'static,
@@ -150,7 +150,7 @@ pub(crate) fn watched<T: Send + 'static>(
             Err(RecvTimeoutError::Disconnected) => return Ok(Ended::Panicked),
             Err(RecvTimeoutError::Timeout) => {}
         }
-        spending.resident.store(memory::resident(), Ordering::Relaxed);
+        spending.resident.store(memory::resident_bytes(), Ordering::Relaxed);
         line.tell(spending);
         if let Some(spent) = spending.overrun() {
             return Ok(Ended::LeftBehind(spent));

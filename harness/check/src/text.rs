@@ -6,7 +6,7 @@ use report::shown;
 use report::terminal::{Colour, check_text};
 use workloads::checker::{Anomaly, Check, Counterexample, Verdict};
 use workloads::history::{Operation, Value};
-use workloads::plural::{count, counted};
+use workloads::plural::{count, format_count};
 
 use crate::drawing::{self, Moments};
 use crate::judging::Judged;
@@ -18,18 +18,19 @@ const STEPS_MAX: usize = 12;
 
 /// Prints a note about a history on one line.
 pub(crate) fn note(name: &str, note: &str) {
-    output::note(&format!("{}: {}", one_line(name), shown::line(note)));
+    output::note(&format!("{}: {}", one_line(name), shown::shortened_line(note)));
 }
 
 /// An error that may quote a history, with no line breaks but those before its hints.
-pub(crate) fn error(error: anyhow::Error) -> anyhow::Error {
+pub(crate) fn sanitize_error(error: anyhow::Error) -> anyhow::Error {
     const HINT: &str = "\nhint: ";
-    let lines: Vec<String> = output::chain(error.as_ref()).split(HINT).map(shown::line).collect();
+    let lines: Vec<String> =
+        output::format_error_chain(error.as_ref()).split(HINT).map(shown::shortened_line).collect();
     anyhow!(lines.join(HINT))
 }
 
 /// The verdict, its explanation, and the drawing.
-pub(crate) fn judged(name: &str, judged: &Judged, colour: Colour, width: usize) -> String {
+pub(crate) fn render_verdict(name: &str, judged: &Judged, colour: Colour, width: usize) -> String {
     let check = &shown::check(&judged.check);
     let mut lines = vec![format!("{}: {}", one_line(name), check_text(check, colour))];
     lines.extend(partitions(check));
@@ -43,7 +44,7 @@ pub(crate) fn judged(name: &str, judged: &Judged, colour: Colour, width: usize) 
         lines.push(format!("  {}: {}", measurement.name, plain(&measurement.value)));
     }
     if let Some(contradiction) = &judged.contradiction {
-        lines.push(format!("  DEFECT OF THE CHECKER: {}", shown::line(contradiction)));
+        lines.push(format!("  DEFECT OF THE CHECKER: {}", shown::shortened_line(contradiction)));
     }
     lines.push(String::new());
     lines.join("\n")
@@ -56,7 +57,7 @@ fn partitions(check: &Check) -> Option<String> {
     (kinds.iter().filter(|&&number| number > 0).count() > 1).then(|| {
         format!(
             "  {} valid, {} unknown, {} invalid",
-            counted(counts.valid as u64, "key"),
+            format_count(counts.valid as u64, "key"),
             count(counts.unknown as u64),
             count(counts.invalid as u64)
         )
@@ -83,13 +84,13 @@ fn evidence(check: &Check, operations: &[Operation], width: usize) -> Vec<String
     }
     if check.anomalies.len() > ANOMALIES_MAX {
         let rest = check.anomalies.len() - ANOMALIES_MAX;
-        lines.push(format!("  ({} more with --json)", counted(rest as u64, "anomaly")));
+        lines.push(format!("  ({} more with --json)", format_count(rest as u64, "anomaly")));
     }
     lines
 }
 
 fn heading(counterexample: &Counterexample) -> String {
-    let operations = counted(counterexample.operations.len() as u64, "operation");
+    let operations = format_count(counterexample.operations.len() as u64, "operation");
     match &counterexample.key {
         Some(key) => format!("  {operations} on key {} that no order explains:", plain(key)),
         None => format!("  {operations} that no order explains:"),

@@ -8,7 +8,11 @@ use std::time::Duration;
 pub struct BadUsage(pub String);
 
 /// The error for an unknown name, with the known ones.
-pub fn unknown<'a>(what: &str, name: &str, known: impl Iterator<Item = &'a str>) -> BadUsage {
+pub fn unknown_name_error<'a>(
+    what: &str,
+    name: &str,
+    known: impl Iterator<Item = &'a str>,
+) -> BadUsage {
     let known: Vec<&str> = known.collect();
     let hint = if known.is_empty() {
         format!("this build has no {what}; build with the default features")

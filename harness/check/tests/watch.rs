@@ -5,7 +5,7 @@ use std::process::Command;
 
 use check::args::WatchArgs;
 use clap::Parser;
-use synthetic::{script, to_events};
+use synthetic::{parse_script, to_events};
 use workloads::history::Event;
 
 const REFUSED: i32 = 254;
@@ -50,7 +50,7 @@ fn codes(events: &[Event], options: &[&str]) -> (i32, i32) {
 }
 
 fn events(text: &str) -> Vec<Event> {
-    to_events(&script(text))
+    to_events(&parse_script(text))
 }
 
 #[track_caller]

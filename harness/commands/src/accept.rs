@@ -98,7 +98,7 @@ pub fn run(args: &AcceptArgs) -> anyhow::Result<Tally> {
             "{path} already accepts this finding: {}\n",
             output::one_line(&earlier.issue)
         ));
-        return Ok(Tally::done());
+        return Ok(Tally::single_success());
     }
     let runs = ChildRuns::prepare()?;
     // It is removed afterwards, so its name must be one that nobody else has chosen.
@@ -135,11 +135,11 @@ pub fn run(args: &AcceptArgs) -> anyhow::Result<Tally> {
     let entry = file.add(entry, replaced.map(|old| old.issue.as_str()))?;
     let mut text = lines(&entry, needs.map(|needs| needs.to_string()));
     if args.finding.is_dir() {
-        let remaining = file.read()?.remaining(&evidence::of_run(&args.finding)?);
+        let remaining = file.read()?.unaccepted_failures(&evidence::of_run(&args.finding)?);
         text.extend(remaining.iter().map(|failure| format!("still fails {failure}\n")));
     }
     output::result(&format!("{text}file        {path}; commit it\n"));
-    Ok(Tally::done())
+    Ok(Tally::single_success())
 }
 
 /// An entry that suppresses the failures of this finding already.
@@ -157,7 +157,9 @@ fn covering<'a>(given: &KeptTest, accepted: &'a Accepted) -> Option<&'a Entry> {
             ..Evidence::default()
         })
     })?;
-    accepted.entry_for(run.failures.first()?, &run).filter(|_| accepted.remaining(&run).is_empty())
+    accepted
+        .entry_for(run.failures.first()?, &run)
+        .filter(|_| accepted.unaccepted_failures(&run).is_empty())
 }
 
 fn lines(entry: &Entry, needs: Option<String>) -> String {
@@ -165,11 +167,13 @@ fn lines(entry: &Entry, needs: Option<String>) -> String {
     text += &format!("needs       {}\n", needs.as_deref().unwrap_or("not isolated"));
     text.extend(entry.failures.iter().map(|failure| format!("matches     {failure}\n")));
     text.extend(entry.consequences.iter().map(|failure| format!("and also    {failure}\n")));
-    text += &format!("in runs     that had {}\n", entry.needs())
+    text += &format!("in runs     that had {}\n", entry.required_faults_and_settings())
         .replace("that had no fault", "with any faults");
     for faults in entry.or_faults.iter().cloned() {
-        text +=
-            &format!("or in runs  that had {}\n", FaultsAndSettings { faults, ..entry.needs() });
+        text += &format!(
+            "or in runs  that had {}\n",
+            FaultsAndSettings { faults, ..entry.required_faults_and_settings() }
+        );
     }
     text.extend(
         entry
@@ -246,7 +250,8 @@ impl AcceptRunner<'_> {
         let run = Pool::new(self.runs, 1).one((), request)?.and_then(|run| run.folder);
         let finding = &mut test.finding;
         for failure in run.iter().flat_map(|run| runner::run::detection::read(run)) {
-            let is_own = |cause: &Signature| finding.failures.iter().any(|it| it.names(cause));
+            let is_own =
+                |cause: &Signature| finding.failures.iter().any(|it| it.matches_failure(cause));
             if failure.signature.check != CRASH && failure.caused_by.iter().any(is_own) {
                 finding.consequences.push(failure.signature);
             }
@@ -266,9 +271,12 @@ impl AcceptRunner<'_> {
         let others = if is_new { accepted } else { &Accepted::default() };
         let conditions = evidence.conditions;
         if let Some(absent) = self.leave_out.iter().find(|part| !part.is_in(&conditions)) {
-            bail!(BadUsage(format!("--leave-out: the failed run did not have {}", absent.words())));
+            bail!(BadUsage(format!(
+                "--leave-out: the failed run did not have {}",
+                absent.describe()
+            )));
         }
-        let spec = rerun::unchanged(run)?;
+        let spec = rerun::read_original_spec(run)?;
         let subject = Subject::resolve(&spec.system, spec.adapter.as_deref(), run)?;
         let mut specimen =
             Isolation::new(run, &group.lead, &ExperimentSpace::new(&subject.adapter_file))?;

@@ -59,7 +59,7 @@ pub fn run(spec: &CompareSpec) -> anyhow::Result<Tally> {
     } else {
         output::result(&text::render(&comparison))
     }
-    if *fail_on_regression && comparison.regressions() > 0 {
+    if *fail_on_regression && comparison.regression_count() > 0 {
         return Ok(Tally::from(Exit::Invalid));
     }
     let mut lacks_case = false;
@@ -82,5 +82,9 @@ pub fn run(spec: &CompareSpec) -> anyhow::Result<Tally> {
             || comparison.may_serve_less()
             || comparison.has_clear_slowdown()
             || could_take_turns && comparison.needs_turns());
-    Ok(if comparison.has_evidence() && !is_undecided { Tally::done() } else { Tally::planned(1) })
+    Ok(if comparison.has_evidence() && !is_undecided {
+        Tally::single_success()
+    } else {
+        Tally::planned(1)
+    })
 }

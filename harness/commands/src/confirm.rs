@@ -149,7 +149,7 @@ fn measure(runs: &ChildRuns, seeds: &SeedSweep<'_>, file: &Path) -> anyhow::Resu
         let old = Scenario::read(file)?.finding.unwrap_or_default();
         let new = Identity { rate: Some(repeated.rate), ..old.clone() };
         let text = std::fs::read_to_string(file)?;
-        user_file::updated(&text, |root| root.get_mut("finding"), [&old, &new])
+        user_file::update_table(&text, |root| root.get_mut("finding"), [&old, &new])
     })?;
     let rate = line("rate", &format!("{}, written to {}", repeated.rate, file.display()));
     Ok(end(&[line("result", "still there"), report_line(&failed), rate].concat(), tally))
@@ -171,7 +171,7 @@ fn report_line(run: &Path) -> String {
 fn summary(title: &str, Confirmed { account, failed_runs }: &Confirmed) -> String {
     let mut text = if title.is_empty() { String::new() } else { line("finding", title) };
     text += &line("result", &result(account));
-    if !account.is_seen && account.passed() > 0 {
+    if !account.is_seen && account.passed_count() > 0 {
         let basis = match account.usable_rate() {
             Some(rate) => format!("assuming the measured failure rate of {rate} runs"),
             None => {
@@ -192,7 +192,7 @@ fn summary(title: &str, Confirmed { account, failed_runs }: &Confirmed) -> Strin
     if let Some(reason) = &account.reason {
         text += &line(
             "not counted",
-            &format!("{}, such as: {reason}", words::counted(account.not_counted, "run")),
+            &format!("{}, such as: {reason}", words::format_count(account.not_counted, "run")),
         );
     }
     for run in failed_runs {
@@ -205,7 +205,7 @@ fn summary(title: &str, Confirmed { account, failed_runs }: &Confirmed) -> Strin
 }
 
 fn result(account: &Confirmation) -> String {
-    let runs = words::counted(account.passed(), "run");
+    let runs = words::format_count(account.passed_count(), "run");
     let not_seen = format!(
         "not seen in {runs}: {} of its scenario, {} of a search",
         account.scenario.passed, account.search.passed
@@ -216,7 +216,7 @@ fn result(account: &Confirmation) -> String {
         "a run failed in a different way"
     } else if account.has_enough() {
         return not_seen;
-    } else if account.needs_more_injection_points() && account.passed() > 0 {
+    } else if account.needs_more_injection_points() && account.passed_count() > 0 {
         "the scenario's fault is no longer triggered, and some other injection points have not \
          been tried"
     } else {

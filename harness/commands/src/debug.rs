@@ -39,7 +39,7 @@ pub struct DebugArgs {
     #[arg(long, value_parser = place, value_name = "TIME|FUNCTION")]
     at: Place,
     /// Stop at the first call of the function after this time
-    #[arg(long, value_parser = usage::moment, value_name = "TIME")]
+    #[arg(long, value_parser = usage::parse_run_time, value_name = "TIME")]
     after: Option<Duration>,
     /// Write a core file instead of opening gdb
     #[arg(long, value_name = "FILE")]
@@ -63,7 +63,7 @@ fn node(text: &str) -> Result<u16, String> {
 fn place(text: &str) -> Result<Place, String> {
     match text.chars().next() {
         None => Err("give a time or the name of a function".to_owned()),
-        Some('0'..='9') => usage::moment(text).map(Place::Time),
+        Some('0'..='9') => usage::parse_run_time(text).map(Place::Time),
         Some(_) => Ok(Place::Function(text.to_owned())),
     }
 }
@@ -79,13 +79,13 @@ pub fn run(args: &DebugArgs) -> anyhow::Result<Tally> {
         .map_err(|_| BadUsage("debug needs gdb\nhint: apt-get install gdb".to_owned()))?;
     rerun::RerunOptions::default().restore_files(&args.run)?;
     repetition::warn_of_maker(&args.run);
-    let again = rerun::unchanged(&args.run)?;
+    let again = rerun::read_original_spec(&args.run)?;
     repetition::warn_of_changes(&args.run, again.adapter.as_deref());
     let places = repetition::places_now(&args.run, again.adapter.as_deref()).unwrap_or_default();
     let out = args.run.join("debug");
     let _lock = FolderLock::create(&out)?;
     let replay = out.join("replay");
-    own_files::clear(&replay)?;
+    own_files::delete_recorded_files(&replay)?;
     let request = Request::new(again.halt(halt), &replay);
     let runs = ChildRuns::prepare()?;
     let mut pool = Pool::new(&runs, 1);
@@ -95,7 +95,7 @@ pub fn run(args: &DebugArgs) -> anyhow::Result<Tally> {
         None => Ok(Tally::planned(1)),
         Some(Halted::At { time, process, thread, function }) => {
             let moment = match time.checked_sub(began) {
-                Some(moment) => format!("at {}", words::moment(moment)),
+                Some(moment) => format!("at {}", words::format_time(moment)),
                 None => "before the first operation".to_owned(),
             };
             let function = function.map(|name| format!(" in {}", output::one_line(&name)));
@@ -113,7 +113,7 @@ pub fn run(args: &DebugArgs) -> anyhow::Result<Tally> {
     pool.signal(Signal::SIGKILL);
     pool.cancel(Signal::SIGKILL)?;
     // Only the files of a replay that was cut short are there.
-    let _ = own_files::clear(&out);
+    let _ = own_files::delete_recorded_files(&out);
     tally
 }
 
@@ -217,7 +217,7 @@ fn attach(
         moved.with_context(|| format!("cannot write {}", core.display()))?;
         output::result(&format!("wrote {}\n", core.display()));
     }
-    Ok(Tally::done())
+    Ok(Tally::single_success())
 }
 
 #[cfg(test)]

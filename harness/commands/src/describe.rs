@@ -4,7 +4,7 @@ use std::path::Path;
 
 use platform::output;
 use report::exit_code::Tally;
-use runner::usage::{BadUsage, unknown};
+use runner::usage::{BadUsage, unknown_name_error};
 use systems::{SYSTEMS, adapter_file_text, explain_compose_file};
 
 /// Options of `describe`.
@@ -25,8 +25,8 @@ pub fn run(DescribeArgs { system }: &DescribeArgs) -> anyhow::Result<Tally> {
         None => {
             let names = SYSTEMS.iter().map(|entry| entry.name);
             let adapted = names.filter(|name| adapter_file_text(name).is_some());
-            return Err(unknown("built-in system", system, adapted).into());
+            return Err(unknown_name_error("built-in system", system, adapted).into());
         }
     }
-    Ok(Tally::done())
+    Ok(Tally::single_success())
 }

@@ -46,11 +46,11 @@ pub fn run(args: &ExportArgs) -> anyhow::Result<Tally> {
     let files = files_below(out, usize::MAX)?;
     output::result(&format!(
         "exported {} with {} bytes to {}\n",
-        words::counted(files.len() as u64, "file"),
+        words::format_count(files.len() as u64, "file"),
         words::count(total_size(&files)?),
         out.display()
     ));
-    Ok(Tally::done())
+    Ok(Tally::single_success())
 }
 
 fn is_campaign(folder: &Path) -> bool {
@@ -75,7 +75,7 @@ fn copy_results(args: &ExportArgs, folder: &Path) -> anyhow::Result<()> {
     let files = match FailedStart::read(folder) {
         Some(failed) => return copy_file(&failed.file, results, out),
         None if is_campaign(folder) => own_files::of_campaign(folder),
-        None => own_files::below(folder),
+        None => own_files::list_below(folder),
     };
     files.iter().try_for_each(|file| exported::copy(file, results, out, options))
 }

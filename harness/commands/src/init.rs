@@ -30,7 +30,7 @@ pub fn run(args: &InitArgs) -> anyhow::Result<Tally> {
     text.push_str("\nNext:\n");
     text.extend(next_commands(args).iter().map(|command| format!("  {command}\n")));
     output::result(&text);
-    Ok(Tally::done())
+    Ok(Tally::single_success())
 }
 
 /// Writes nothing if one of the files exists.

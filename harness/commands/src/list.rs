@@ -8,7 +8,7 @@ use report::exit_code::Tally;
 use runner::bundled::{BundledScenario, SCENARIOS, scenario};
 use runner::run::spec::DEFAULT_SYSTEM;
 use runner::scenario::Scenario;
-use runner::usage::{BadUsage, unknown};
+use runner::usage::{BadUsage, unknown_name_error};
 use systems::{MISSING_SYSTEMS, SYSTEMS, SystemEntry, system};
 
 /// Options of `list`.
@@ -51,7 +51,7 @@ pub struct StoreRows {
 
 pub fn run(args: &ListArgs, store: StoreRows) -> anyhow::Result<Tally> {
     platform::output::result(&list(args.table, args.name.as_deref(), store)?);
-    Ok(Tally::done())
+    Ok(Tally::single_success())
 }
 
 /// A table with one line for each row, or the full description of one row.
@@ -67,7 +67,7 @@ pub fn list(table: Table, name: Option<&str>, store: StoreRows) -> Result<String
         return Ok(columns(&rows));
     };
     let Some((name, about)) = rows.iter().find(|(known, _)| known == name) else {
-        return Err(unknown("name", name, rows.iter().map(|(known, _)| known.as_str())));
+        return Err(unknown_name_error("name", name, rows.iter().map(|(known, _)| known.as_str())));
     };
     let more = match table {
         Table::Faults => fault_kind(name).map_or(String::new(), fault_page),

@@ -28,7 +28,7 @@ pub fn completions(args: &CompletionsArgs, mut program: Command) -> Tally {
     let mut script = Vec::new();
     clap_complete::generate(args.shell, &mut program, name, &mut script);
     output::result(&String::from_utf8_lossy(&script));
-    Tally::done()
+    Tally::single_success()
 }
 
 /// Writes a man page for the program, and one for each of its commands.
@@ -38,5 +38,5 @@ pub fn man_pages(ManArgs { folder }: &ManArgs, program: Command) -> anyhow::Resu
     std::fs::create_dir_all(folder)
         .and_then(|()| clap_mangen::generate_to(program, folder))
         .map_err(|error| BadUsage(format!("cannot write to {}: {error}", folder.display())))?;
-    Ok(Tally::done())
+    Ok(Tally::single_success())
 }

@@ -154,7 +154,7 @@ fn merge_round(
     relative_paths::print(&format!(
         "{}: {}{}\n{text}index       {}\n",
         output::one_line(group),
-        report::words::counted(parts.len() as u64, "shard"),
+        report::words::format_count(parts.len() as u64, "shard"),
         headline.map(|headline| format!(", {headline}")).unwrap_or_default(),
         night.path.join(INDEX).display()
     ));

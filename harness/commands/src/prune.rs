@@ -32,12 +32,12 @@ pub fn run(args: &PruneArgs) -> anyhow::Result<Tally> {
                 has_results = true;
                 output::result(&format!(
                     "{group}: kept {}; removed {nights} older, and the files of {}\n",
-                    words::counted(kept as u64, "result"),
-                    words::counted(runs, "valid run"),
+                    words::format_count(kept as u64, "result"),
+                    words::format_count(runs, "valid run"),
                 ));
             }
         }
     }
     anyhow::ensure!(has_results, no_results(&args.results));
-    Ok(Tally::done())
+    Ok(Tally::single_success())
 }

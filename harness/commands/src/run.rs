@@ -24,7 +24,7 @@ pub fn run(spec: RunSpec) -> anyhow::Result<Tally> {
     }
     if run.spec.runs == 1 {
         Ok(earlier_runs::and_main_run(run)?.1)
-    } else if earlier_runs::make(&mut run)? {
+    } else if earlier_runs::execute_earlier_runs(&mut run)? {
         Ok(series::run(&run)?)
     } else {
         Ok(earlier_runs::without_main_run(&run.earlier_checks))

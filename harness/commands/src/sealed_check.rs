@@ -133,7 +133,7 @@ pub fn run(args: &SealedCheckArgs) -> anyhow::Result<Tally> {
         let _lock = FolderLock::create(&out)?;
         let folders = [out.join("first"), out.join("second")];
         for folder in &folders {
-            own_files::clear(folder)?;
+            own_files::delete_recorded_files(folder)?;
             pool.start((), Request::new(spec.clone(), folder))?;
         }
         let mut outcomes = Vec::new();
@@ -163,7 +163,8 @@ pub fn run(args: &SealedCheckArgs) -> anyhow::Result<Tally> {
             ));
         } else if found.is_exact {
             pairs.same += 1;
-            let ended = repetition::ended(&first).context("the run left no world.json")?;
+            let ended =
+                repetition::read_simulation_end(&first).context("the run left no world.json")?;
             output::result(&format!(
                 "seed {seed}: the same {} system calls\n",
                 words::count(ended.calls)
@@ -202,7 +203,7 @@ fn spec(args: &SealedCheckArgs, subject: Option<&Subject>, seed: u64) -> Result<
 /// Removes the folder of a pair whose runs were identical.
 fn remove(folder: &Path) {
     // The user may delete what cannot be deleted here.
-    let _ = own_files::clear(folder);
+    let _ = own_files::delete_recorded_files(folder);
 }
 
 #[cfg(test)]

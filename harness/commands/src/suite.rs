@@ -13,11 +13,11 @@ pub fn run(spec: &SuiteSpec) -> anyhow::Result<Tally> {
         for BuiltInSuite { name, .. } in BUILT_IN {
             output::result(&format!("{name:<10} {}\n", definition::load(name)?.about));
         }
-        return Ok(Tally::done());
+        return Ok(Tally::single_success());
     };
     if spec.list {
         output::result(&Selection::new(name, spec)?.listing());
-        return Ok(Tally::done());
+        return Ok(Tally::single_success());
     }
     let run = || Selection::new(name, spec)?.run(spec);
     let ended = run().inspect_err(|error| {

@@ -12,7 +12,7 @@ use platform::output;
 use report::exit_code::Tally;
 use report::recorded_run::RecordedRun;
 use runner::run::simulation::repetition;
-use runner::usage::{BadUsage, moment};
+use runner::usage::{BadUsage, parse_run_time};
 use tracer::events::PACKETS;
 
 /// Number of callers in a line on the terminal.
@@ -24,7 +24,7 @@ pub struct TraceArgs {
     /// The folder of a simulated run
     run: PathBuf,
     /// A further moment to draw, as a time of the report such as 3.204s; may be repeated
-    #[arg(long, value_parser = moment, value_name = "TIME")]
+    #[arg(long, value_parser = parse_run_time, value_name = "TIME")]
     at: Vec<Duration>,
 }
 
@@ -33,12 +33,15 @@ pub fn run(args: &TraceArgs) -> anyhow::Result<Tally> {
     let run = RecordedRun::read(&args.run)?;
     runner::run::prepare::refusals::check_run(&args.run, &run.info)?;
     if let Some(late) = args.at.iter().find(|at| at.as_nanos() > run.facts.end.into()) {
-        let end = report::words::moment(run.facts.end);
+        let end = report::words::format_time(run.facts.end);
         bail!(BadUsage(format!("--at {late:?}: the run ends at {end}")));
     }
     rerun::RerunOptions::default().restore_files(&args.run)?;
     repetition::warn_of_maker(&args.run);
-    repetition::warn_of_changes(&args.run, rerun::unchanged(&args.run)?.adapter.as_deref());
+    repetition::warn_of_changes(
+        &args.run,
+        rerun::read_original_spec(&args.run)?.adapter.as_deref(),
+    );
     let Some(trace) = trace(&ChildRuns::prepare()?, &args.run, &args.at)? else {
         return Ok(Tally::planned(1));
     };
@@ -56,5 +59,5 @@ pub fn run(args: &TraceArgs) -> anyhow::Result<Tally> {
         report.display(),
         packets.display()
     ));
-    Ok(Tally::done())
+    Ok(Tally::single_success())
 }

@@ -38,7 +38,7 @@ pub(crate) struct DroppedRange {
 pub(crate) struct Dropped(BTreeMap<(u64, u64), Page>);
 
 /// Splits a range at the multiples of `unit`.
-pub(crate) fn pieces(range: Range<u64>, unit: u64) -> impl Iterator<Item = Range<u64>> {
+pub(crate) fn split_at_multiples(range: Range<u64>, unit: u64) -> impl Iterator<Item = Range<u64>> {
     let Range { start, end } = range;
     let pieces = (start / unit..end.div_ceil(unit))
         .map(move |index| start.max(index * unit)..end.min((index + 1).saturating_mul(unit)));
@@ -54,7 +54,7 @@ impl Dropped {
             .rev()
             .take_while(|change| !change.is_journaled() && change.sequence >= queue.flushed);
         for change in dirty {
-            for piece in pieces(change.range(), PAGE) {
+            for piece in split_at_multiples(change.range(), PAGE) {
                 let key = (queue.inode.number, piece.start / PAGE * PAGE);
                 if self.0.len() >= PAGES_MAX && !self.0.contains_key(&key) {
                     return;
@@ -73,7 +73,12 @@ impl Dropped {
     }
 
     /// Forgets bytes that are changed again. ext4 then writes their whole page.
-    pub(crate) fn changed(&mut self, file: u64, range: Range<u64>, model: DiskModel) {
+    pub(crate) fn forget_rewritten_range(
+        &mut self,
+        file: u64,
+        range: Range<u64>,
+        model: DiskModel,
+    ) {
         if self.0.is_empty() || range.is_empty() {
             return;
         }

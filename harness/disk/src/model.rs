@@ -74,7 +74,7 @@ pub(crate) enum BeyondExt4 {
 }
 
 impl BeyondExt4 {
-    pub(crate) fn words(self) -> &'static str {
+    pub(crate) fn display_text(self) -> &'static str {
         match self {
             BeyondExt4::Zeros => "an append left zeros",
             BeyondExt4::Garbage => "an append left garbage",

@@ -60,17 +60,17 @@ impl NameChange {
     }
 
     /// Whether this change affects the directory with the inode `number`, or a name of the file with that inode.
-    pub(crate) fn concerns(&self, number: u64) -> bool {
+    pub(crate) fn affects_inode(&self, number: u64) -> bool {
         let names_it = |entry: &DirectoryEntry| {
             Inode::find(&entry.directory, &entry.name).is_ok_and(|inode| inode.number == number)
         };
         self.touches(number)
-            || self.saved().is_some_and(|saved| saved.inode.number == number)
+            || self.removed_file().is_some_and(|saved| saved.inode.number == number)
             || self.entries().any(names_it)
     }
 
     /// The file or directory that this change removes.
-    pub(crate) fn saved(&self) -> Option<Saved> {
+    pub(crate) fn removed_file(&self) -> Option<Saved> {
         match self {
             NameChange::Created { .. } => None,
             NameChange::Removed { saved, .. } => Some(saved.clone()),
@@ -97,7 +97,7 @@ pub(crate) struct Needed {
 impl Needed {
     pub(crate) fn add(&mut self, durable: &NameChange) {
         self.entries.extend(durable.entries().map(DirectoryEntry::key));
-        self.removed.extend(durable.saved().map(|saved| saved.inode.number));
+        self.removed.extend(durable.removed_file().map(|saved| saved.inode.number));
         self.moves_directory |= durable.moves_directory();
     }
 

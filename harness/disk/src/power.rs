@@ -132,7 +132,10 @@ impl Tree {
             model: log.model,
             files: files.into_iter().filter_map(file_loss).collect(),
             names: names.words(&paths),
-            beyond_ext4: beyond_ext4.iter().map(|outcome| outcome.words().to_owned()).collect(),
+            beyond_ext4: beyond_ext4
+                .iter()
+                .map(|outcome| outcome.display_text().to_owned())
+                .collect(),
             ..LossReport::default()
         };
         self.last_loss.shorten();

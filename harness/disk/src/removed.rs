@@ -9,7 +9,7 @@ use std::os::unix::fs::FileExt;
 use nix::errno::Errno;
 use nix::unistd::{Whence, lseek};
 
-use crate::dropped::pieces;
+use crate::dropped::split_at_multiples;
 use crate::model::PAGE;
 
 /// Maximum number of bytes that are read at once.
@@ -70,7 +70,7 @@ fn parts(file: &File, range: Range<u64>) -> io::Result<Vec<Part>> {
         at = range.end.min(start / PAGE * PAGE + CHUNK);
         chunk.resize((at - start) as usize, 0);
         file.read_exact_at(&mut chunk, start)?;
-        for page in pieces(start..at, PAGE) {
+        for page in split_at_multiples(start..at, PAGE) {
             let bytes = &chunk[(page.start - start) as usize..(page.end - start) as usize];
             match parts.last_mut() {
                 _ if bytes == &ZEROS[..bytes.len()] => {}

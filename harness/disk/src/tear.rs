@@ -17,7 +17,7 @@ use std::os::unix::fs::FileExt;
 use rand::{Rng, RngExt};
 use rand_chacha::ChaCha8Rng;
 
-use crate::dropped::pieces;
+use crate::dropped::split_at_multiples;
 use crate::model::{BeyondExt4, DiskModel, PAGE, SECTOR};
 use crate::undo::{FileChange, FileQueue};
 
@@ -158,9 +158,9 @@ impl<'a> FileRevert<'a> {
         for index in writes.clone().rev() {
             let change = &self.changes[index];
             let range = change.offset..change.range().end.min(self.size);
-            let count = pieces(range.clone(), unit).count();
+            let count = split_at_multiples(range.clone(), unit).count();
             let mut lost = 0;
-            for piece in pieces(range, unit) {
+            for piece in split_at_multiples(range, unit) {
                 let is_ordered = piece.start >= ordered_from;
                 let first = *first_lost.entry(piece.start / unit).or_insert_with(|| {
                     match (order, rng.random_range(0..4)) {

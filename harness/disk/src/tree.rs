@@ -62,12 +62,12 @@ impl Tree {
     /// Opens a backing directory, and creates its two folders if they are missing. All its content
     /// is durable.
     pub fn open(backing: &Path, rule: NameRule) -> io::Result<Tree> {
-        Tree::over(&backing.join("files"), &backing.join("lost"), rule)
+        Tree::open_folders(&backing.join("files"), &backing.join("lost"), rule)
     }
 
     /// Opens a folder of files, and one for removed files in the same file system. Creates them if
     /// they are missing. All content is durable.
-    pub fn over(files: &Path, lost: &Path, rule: NameRule) -> io::Result<Tree> {
+    pub fn open_folders(files: &Path, lost: &Path, rule: NameRule) -> io::Result<Tree> {
         let folder = |path: &Path| -> io::Result<Arc<Inode>> {
             std::fs::create_dir_all(path)?;
             Ok(Arc::new(Inode::new(File::open(path)?)?))
@@ -113,11 +113,11 @@ impl Tree {
     /// Finds a name, and counts the lookup.
     pub fn look_up(&mut self, parent: u64, name: &OsStr) -> io::Result<Arc<Inode>> {
         let found = Inode::find(self.inode(parent)?, name)?;
-        Ok(self.meet(found))
+        Ok(self.record_lookup(found))
     }
 
     /// Counts a lookup of a file or directory that the caller found.
-    pub fn meet(&mut self, found: Inode) -> Arc<Inode> {
+    pub fn record_lookup(&mut self, found: Inode) -> Arc<Inode> {
         let number = found.number;
         let (inode, known) = self.known.entry(number).or_insert_with(|| (Arc::new(found), 0));
         *known += 1;
@@ -329,7 +329,7 @@ impl Tree {
     /// Records that a file is about to get another size. `file` must be readable, and its
     /// position moves.
     pub fn note_truncate(&mut self, inode: &Arc<Inode>, file: &File, size: u64) -> io::Result<()> {
-        let change = FileChange::removal(file, size..u64::MAX, file.metadata()?.len())?;
+        let change = FileChange::before_removal(file, size..u64::MAX, file.metadata()?.len())?;
         self.file_changed(inode, size..u64::MAX, change);
         if size == 0 && self.truncated.len() < TRUNCATED_MAX {
             self.truncated.insert(inode.number);
@@ -372,7 +372,7 @@ impl Tree {
         let size = file.metadata()?.len();
         let end = offset.saturating_add(length);
         if flags == FallocateFlags::FALLOC_FL_PUNCH_HOLE | keeps_size {
-            let change = FileChange::removal(file, offset..end, size)?;
+            let change = FileChange::before_removal(file, offset..end, size)?;
             self.file_changed(inode, offset..end, change);
         } else if !(flags - keeps_size).is_empty() {
             return Err(Errno::EOPNOTSUPP.into());
@@ -383,7 +383,7 @@ impl Tree {
     }
 
     /// Number of all changes of files and names, without those of the probes in the root.
-    pub fn changes(&self) -> u64 {
+    pub fn change_count(&self) -> u64 {
         self.changes
     }
 
@@ -392,7 +392,7 @@ impl Tree {
             self.probe = Inode::find(&self.root, PROBE.as_ref()).ok().map(|probe| probe.number);
         }
         self.changes += u64::from(self.probe != Some(inode.number));
-        self.dropped.changed(inode.number, range, self.undo.model);
+        self.dropped.forget_rewritten_range(inode.number, range, self.undo.model);
         self.undo.file_changed(inode, change);
         self.keep_to_limit();
     }
@@ -464,7 +464,7 @@ impl Tree {
             let _ = discard(&self.lost, &name);
             if inode.is_nameless().unwrap_or(true) {
                 self.undo.sync_file(inode.number, self.undo.now());
-                self.dropped.changed(inode.number, 0..u64::MAX, self.undo.model);
+                self.dropped.forget_rewritten_range(inode.number, 0..u64::MAX, self.undo.model);
                 self.truncated.remove(&inode.number);
             }
         }

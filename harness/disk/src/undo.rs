@@ -61,7 +61,11 @@ impl FileChange {
     }
 
     /// A truncation or a new hole that is about to take a range from a file of `old_size` bytes.
-    pub(crate) fn removal(file: &File, range: Range<u64>, old_size: u64) -> io::Result<FileChange> {
+    pub(crate) fn before_removal(
+        file: &File,
+        range: Range<u64>,
+        old_size: u64,
+    ) -> io::Result<FileChange> {
         let removed = Removed::read(file, range.start..range.end.min(old_size))?;
         Ok(FileChange { removed, ..FileChange::write(range.start, 0, Vec::new(), old_size) })
     }
@@ -199,7 +203,8 @@ impl UndoLog {
     /// Commits the journal for a sync of a file or directory. ext4 does that only if the file has changed.
     pub(crate) fn commit_for(&mut self, number: u64, moment: Moment) {
         let mut names = self.names.iter().filter(|(at, _)| *at >= self.committed);
-        if self.files.contains_key(&number) || names.any(|(_, change)| change.concerns(number)) {
+        if self.files.contains_key(&number) || names.any(|(_, change)| change.affects_inode(number))
+        {
             self.commit(moment);
         }
     }
@@ -211,7 +216,7 @@ impl UndoLog {
         let creates = |it: &NameChange| matches!(it, NameChange::Created { .. });
         let mut names = self.names.iter().filter(|(at, _)| *at >= self.committed);
         if self.files.get(&number).is_some_and(|file| file.changes.iter().any(resizes))
-            || names.any(|(_, change)| creates(change) && change.concerns(number))
+            || names.any(|(_, change)| creates(change) && change.affects_inode(number))
         {
             self.commit(moment);
         }
@@ -276,7 +281,7 @@ impl UndoLog {
 
     fn sync_names(&mut self, moment: Moment) {
         while let Some((_, change)) = self.names.pop_front_if(|(at, _)| *at < moment.0) {
-            self.released.extend(change.saved());
+            self.released.extend(change.removed_file());
         }
     }
 
@@ -289,7 +294,7 @@ impl UndoLog {
         for (at, change) in std::mem::take(&mut self.names).into_iter().rev() {
             if (at < moment.0 && change.touches(directory)) || needed.includes(&change) {
                 needed.add(&change);
-                self.released.extend(change.saved());
+                self.released.extend(change.removed_file());
             } else {
                 self.names.push_front((at, change));
             }

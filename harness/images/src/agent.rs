@@ -93,7 +93,7 @@ impl LiveCommand {
 
     /// A command that prints two numbers: the container's failed attempts to connect, and the TCP
     /// segments with data and the datagrams that it has sent. Name lookups do not count.
-    pub fn traffic() -> LiveCommand {
+    pub fn count_traffic() -> LiveCommand {
         LiveCommand { question: Some(Question::Traffic), ..LiveCommand::default() }
     }
 
@@ -103,7 +103,7 @@ impl LiveCommand {
     }
 
     fn spawn(&self, container: &Container) -> io::Result<Running> {
-        let mut command = container.program(&self.argv, self.user.as_ref())?;
+        let mut command = container.inner_command(&self.argv, self.user.as_ref())?;
         command.envs(self.environment.iter().cloned()).process_group(0);
         if let Some(folder) = &self.working_folder {
             command.current_dir(folder);
@@ -133,7 +133,9 @@ impl Question {
     fn answer(&self, container: &Container) -> Ended {
         let stdout = match self {
             Question::Files(folder) => list(folder),
-            Question::ResolvedAddresses => container.zone.iter().map(Zone::resolved).collect(),
+            Question::ResolvedAddresses => {
+                container.zone.iter().map(Zone::resolved_names_text).collect()
+            }
             Question::SentSegments => sent_segments().map(|it| it.to_string()).unwrap_or_default(),
             Question::Traffic => traffic(container).unwrap_or_default(),
         };
@@ -156,7 +158,7 @@ fn sent_segments() -> Option<u64> {
 fn traffic(container: &Container) -> Option<String> {
     let failed = counter("/proc/net/snmp", "Tcp:", "AttemptFails")?;
     let datagrams = counter("/proc/net/snmp", "Udp:", "OutDatagrams")?;
-    let lookups = container.zone.as_ref().map_or(0, Zone::datagrams);
+    let lookups = container.zone.as_ref().map_or(0, Zone::lookup_datagram_count);
     Some(format!("{failed} {}", sent_segments()? + datagrams.saturating_sub(lookups)))
 }
 

@@ -36,7 +36,7 @@ impl Bundle {
 
     /// Opens one of its files.
     pub(crate) fn file(&self, name: &str) -> io::Result<io::Take<File>> {
-        let below = paths::relative(name.as_ref())?;
+        let below = paths::sanitize_archive_path(name.as_ref())?;
         let missing = || refuse(format!("it is damaged: the file {name:?} is missing"));
         let Some(places) = &self.places else {
             let path = self.path.join(below);
@@ -67,7 +67,7 @@ fn places(path: &Path) -> io::Result<BTreeMap<PathBuf, (u64, u64)>> {
     let mut links = Vec::new();
     for entry in archive.entries_with_seek()?.take(FILES_MAX) {
         let entry = entry?;
-        let name = paths::relative(&entry.path()?)?;
+        let name = paths::sanitize_archive_path(&entry.path()?)?;
         let target = entry.link_name()?.unwrap_or_default();
         match entry.header().entry_type() {
             EntryType::Regular
@@ -86,7 +86,9 @@ fn places(path: &Path) -> io::Result<BTreeMap<PathBuf, (u64, u64)>> {
         }
     }
     for (name, target) in links {
-        let place = paths::relative(&target).ok().and_then(|target| places.get(&target).copied());
+        let place = paths::sanitize_archive_path(&target)
+            .ok()
+            .and_then(|target| places.get(&target).copied());
         places.extend(place.map(|place| (name, place)));
     }
     Ok(places)

@@ -131,7 +131,7 @@ impl Cache {
             .take(self.mib_max.saturating_mul(1 << 20).saturating_add(1));
         let bytes =
             io::copy(&mut content, &mut File::create(to)?).map_err(failed("decompress it"))?;
-        Quota::new(self.mib_max).take(bytes)
+        Quota::new(self.mib_max).charge_entry(bytes)
     }
 
     fn lock(&self) -> io::Result<Partial> {

@@ -131,7 +131,7 @@ impl Container {
     }
 
     /// Gives the container a DNS server for these hosts. That needs an agent, and a network of its own.
-    pub fn resolve(&mut self, hosts: &Hosts) {
+    pub fn enable_dns(&mut self, hosts: &Hosts) {
         self.zone = Some(Zone::new(hosts));
     }
 
@@ -142,7 +142,7 @@ impl Container {
     }
 
     /// Whether a mount at this path would hide the library for the SDKs.
-    pub(crate) fn replaces(&self, path: &Path) -> bool {
+    pub(crate) fn would_hide_sdk_library(&self, path: &Path) -> bool {
         self.has_sdk_library && path == Path::new(sdk::LIBRARY_LINK)
     }
 
@@ -161,7 +161,7 @@ impl Container {
 
     /// The command for a process within the container, with its environment. By default it runs as the container's
     /// user.
-    pub(crate) fn program(
+    pub(crate) fn inner_command(
         &self,
         argv: &[impl AsRef<OsStr>],
         user: Option<&User>,
@@ -178,7 +178,7 @@ impl Container {
     }
 
     /// Whether a path of the machine is the same file in the container.
-    pub fn shares(&self, path: &Path) -> bool {
+    pub fn is_shared_path(&self, path: &Path) -> bool {
         self.binds.iter().any(|bind| bind.inside == bind.outside && path.starts_with(&bind.inside))
     }
 
@@ -189,7 +189,7 @@ impl Container {
 
     /// Mounts a folder of the machine under its own path, unless that would hide files of the image.
     pub fn share(&mut self, image: &Image, folder: &Path) {
-        if folder.is_absolute() && !has_files(image, folder) && !self.shares(folder) {
+        if folder.is_absolute() && !has_files(image, folder) && !self.is_shared_path(folder) {
             self.binds.push(Bind { inside: folder.to_owned(), outside: folder.to_owned() });
         }
     }
@@ -203,7 +203,7 @@ impl Container {
     }
 
     /// The command of this machine that runs `argv` in the container.
-    pub fn command(&self, argv: Vec<String>) -> Vec<String> {
+    pub fn host_command(&self, argv: Vec<String>) -> Vec<String> {
         let program = own_process::own_binary().to_string_lossy().into_owned();
         // A path that is not UTF-8 gives an empty text, which the launcher refuses.
         let settings = serde_json::to_string(self).unwrap_or_default();

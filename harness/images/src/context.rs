@@ -97,7 +97,7 @@ pub fn pin(source: &str, digest: &str) {
 }
 
 /// The variable that gives a child process the same images; none without images.
-pub fn environment() -> Option<(&'static str, String)> {
+pub fn images_env_var() -> Option<(&'static str, String)> {
     CONTEXT.lock().variable()
 }
 

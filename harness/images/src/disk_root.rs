@@ -55,7 +55,7 @@ impl DiskRoot {
     }
 
     /// The same division for a root in another folder.
-    pub fn at(&self, folder: PathBuf) -> DiskRoot {
+    pub fn with_folder(&self, folder: PathBuf) -> DiskRoot {
         DiskRoot { folder, ..self.clone() }
     }
 

@@ -73,7 +73,7 @@ fn start(words: &[OsString]) -> io::Result<()> {
 
     restrict(&container)?;
     let Some(program) = argv.first() else { return Ok(()) };
-    let mut command = container.program(argv, None)?;
+    let mut command = container.inner_command(argv, None)?;
     if let Some(listener) = listener {
         let stdin =
             container.stdin.map(Stdin::open).transpose().map_err(failed("open its stdin"))?;
@@ -107,7 +107,7 @@ fn name_files(container: &Container) -> io::Result<[String; 3]> {
 /// Enters the image, and adds all that is not a part of it.
 fn mount_files(container: &Container, names: [String; 3]) -> io::Result<()> {
     let mut binds = [kernel_files::binds(container), container.binds.clone()].concat();
-    binds.retain(|bind| !container.replaces(&bind.inside));
+    binds.retain(|bind| !container.would_hide_sdk_library(&bind.inside));
     binds.sort();
     let trees = binds.iter().map(|bind| {
         copy_tree(&bind.outside).map_err(failed(format!("share {}", bind.outside.display())))
@@ -144,7 +144,7 @@ fn mount_files(container: &Container, names: [String; 3]) -> io::Result<()> {
 /// Drops the privileges that only the launcher needed.
 fn restrict(container: &Container) -> io::Result<()> {
     let mut read_only = container.read_only.clone();
-    read_only.retain(|path| !container.replaces(path));
+    read_only.retain(|path| !container.would_hide_sdk_library(path));
     if container.has_read_only_root {
         let parts = container.disk_root.iter().flat_map(|root| &root.mounted);
         let is_covered =

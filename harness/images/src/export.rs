@@ -33,7 +33,7 @@ pub(crate) struct Exporter {
 fn run(words: &[&str], timeout: Duration) -> Result<String, String> {
     let argv = Vec::from_iter(words.iter().map(|word| (*word).to_owned()));
     let finished = short_command::run(&argv, timeout).map_err(|error| error.to_string());
-    let stdout = finished.and_then(short_command::Finished::success);
+    let stdout = finished.and_then(short_command::Finished::into_stdout);
     stdout.map_err(|reason| format!("{} {}", words[0], output::one_line(&reason)))
 }
 

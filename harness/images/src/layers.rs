@@ -17,7 +17,7 @@ use tar::{Entry, EntryType};
 
 use crate::extras::Owner;
 use crate::limits::Quota;
-use crate::streams::{TarStream, allow, decompressed};
+use crate::streams::{TarStream, decompressed, set_allowance};
 use crate::{failed, paths, refuse};
 
 /// The prefix of a whiteout file, which deletes the file with the rest of its name from the lower layers.
@@ -39,9 +39,9 @@ pub(crate) fn apply(
     let mut changes = Changes { root, written: HashSet::new() };
     for entry in archive.entries().map_err(damaged)? {
         let mut entry = entry.map_err(damaged)?;
-        quota.take(entry.size())?;
-        allow(&allowance, entry.size());
-        let path = paths::relative(&entry.path().map_err(damaged)?)?;
+        quota.charge_entry(entry.size())?;
+        set_allowance(&allowance, entry.size());
+        let path = paths::sanitize_archive_path(&entry.path().map_err(damaged)?)?;
         changes.add(&path, &mut entry).map_err(failed(format!("unpack {path:?}")))?;
         let id = |id: io::Result<u64>| id.ok().and_then(|id| id.try_into().ok()).unwrap_or(0);
         let owner = Owner { uid: id(entry.header().uid()), gid: id(entry.header().gid()) };
@@ -125,7 +125,9 @@ impl Changes<'_> {
         let target = entry.link_name()?.unwrap_or_default().into_owned();
         match kind {
             EntryType::Symlink => symlink(target, &place),
-            EntryType::Link => fs::hard_link(self.place(&paths::relative(&target)?)?, &place),
+            EntryType::Link => {
+                fs::hard_link(self.place(&paths::sanitize_archive_path(&target)?)?, &place)
+            }
             EntryType::Regular | EntryType::Continuous | EntryType::GNUSparse => {
                 let mut file = File::create_new(&place)?;
                 io::copy(entry, &mut file).map_err(|error| match error.raw_os_error() {

@@ -48,7 +48,8 @@ use std::path::{Path, PathBuf};
 pub use agent::{Ended, LiveCommand};
 pub use container::{Bind, Container};
 pub use context::{
-    cache_folder, environment, environment_within, has_all_users, layers_folder, load, loaded, pin,
+    cache_folder, environment_within, has_all_users, images_env_var, layers_folder, load, loaded,
+    pin,
 };
 pub use disk_root::DiskRoot;
 pub use enter::enter_if_asked;

@@ -32,7 +32,7 @@ impl Quota {
     }
 
     /// Counts an entry of this size, before it is written.
-    pub(crate) fn take(&mut self, bytes: u64) -> io::Result<()> {
+    pub(crate) fn charge_entry(&mut self, bytes: u64) -> io::Result<()> {
         self.bytes = self.bytes.saturating_add(bytes);
         self.entries += 1;
         if self.bytes > self.mib_max.saturating_mul(1 << 20) {

@@ -54,13 +54,13 @@ impl Zone {
     }
 
     /// A line for each address whose name was asked for.
-    pub(crate) fn resolved(&self) -> String {
+    pub(crate) fn resolved_names_text(&self) -> String {
         let all = self.resolved.lock().unwrap_or_else(PoisonError::into_inner);
         all.iter().map(|address| format!("{address}\n")).collect()
     }
 
     /// The number of the container's datagrams that were only name lookups.
-    pub(crate) fn datagrams(&self) -> u64 {
+    pub(crate) fn lookup_datagram_count(&self) -> u64 {
         self.datagrams.load(Ordering::Relaxed)
     }
 
@@ -161,7 +161,7 @@ mod tests {
     use super::*;
 
     fn ask(replicas: u16, name: &str, kind: TYPE) -> Packet<'static> {
-        let mut hosts = Hosts::usual(replicas);
+        let mut hosts = Hosts::with_default_addresses(replicas);
         hosts.nodes.iter_mut().for_each(|host| host.aliases.push("app".to_owned()));
         let mut query = Packet::new_query(7);
         query.questions.push(Question::new(

@@ -15,7 +15,7 @@ fn leaves_root<T>(path: &Path) -> io::Result<T> {
 }
 
 /// A path of an archive without `/` and `.` in front. Refuses one with `..`.
-pub(crate) fn relative(path: &Path) -> io::Result<PathBuf> {
+pub(crate) fn sanitize_archive_path(path: &Path) -> io::Result<PathBuf> {
     if path.components().any(|part| part == Component::ParentDir) {
         return leaves_root(path);
     }

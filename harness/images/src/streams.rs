@@ -87,18 +87,18 @@ pub(crate) fn digest_of(bytes: &[u8]) -> String {
 pub(crate) struct TarStream<'a, R> {
     inner: R,
     hash: Context,
-    /// The bytes that may be read until [`allow`] is called again.
+    /// The bytes that may be read until [`set_allowance`] is called again.
     allowance: &'a Cell<u64>,
 }
 
 /// Lets a [`TarStream`] give the data of a file with this size, and the next header.
-pub(crate) fn allow(allowance: &Cell<u64>, size: u64) {
+pub(crate) fn set_allowance(allowance: &Cell<u64>, size: u64) {
     allowance.set(size.saturating_add(HEADER_BYTES_MAX));
 }
 
 impl<'a, R: Read> TarStream<'a, R> {
     pub(crate) fn new(inner: R, allowance: &'a Cell<u64>) -> TarStream<'a, R> {
-        allow(allowance, 0);
+        set_allowance(allowance, 0);
         TarStream { inner, hash: Context::new(&SHA256), allowance }
     }
 

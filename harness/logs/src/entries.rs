@@ -3,7 +3,7 @@
 //! The entries of all languages have the order of Java: the error, its frames from the innermost on,
 //! and then each cause with its own frames.
 
-use crate::fatal_lines::{Alarm, alarm, is_rust_panic};
+use crate::fatal_lines::{Alarm, detect_alarm, is_rust_panic};
 use crate::log_level::{LogLevel, log_level};
 use crate::log_lines::Line;
 use crate::tracebacks::{Part, Tracebacks};
@@ -191,7 +191,7 @@ impl Entries {
     fn begin(&mut self, line: Line, is_flagged: bool) -> Option<Entry> {
         let text = &line.text;
         let level = log_level(text);
-        let alarm = alarm(text, level);
+        let alarm = detect_alarm(text, level);
         if let Some(open) = &mut self.open {
             // Since Rust 1.73 the message of a panic is in the next line.
             let lacks_message = open.rest.is_empty() && open.first.text.ends_with(':');

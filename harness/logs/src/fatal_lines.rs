@@ -29,7 +29,7 @@ pub enum Alarm {
 
 impl Alarm {
     /// Whether such a report ends its process with this exit status.
-    pub fn causes(self, status: i32) -> bool {
+    pub fn causes_exit_status(self, status: i32) -> bool {
         let is_exit = status != 0 && !(129..=192).contains(&status);
         match self {
             Alarm::Dump => true,
@@ -100,7 +100,7 @@ const HEAP_DAMAGE: [&str; 6] =
     ["invalid", "corrupt", "unaligned", "double free", "too many chunks", "mismatching"];
 
 /// The kind of report that a line with this `level` begins; none for a harmless line.
-pub(crate) fn alarm(line: &str, level: Option<LogLevel>) -> Option<Alarm> {
+pub(crate) fn detect_alarm(line: &str, level: Option<LogLevel>) -> Option<Alarm> {
     if is_rust_panic(line) {
         let is_main = line.contains("thread 'main'");
         return Some(if is_main { Alarm::Fatal } else { Alarm::ThreadPanic });

@@ -39,11 +39,11 @@ pub fn last(log: &Path, count: usize) -> impl Iterator<Item = Line> + use<> {
 }
 
 /// Like [`all`], but from the line that begins at `offset` on.
-pub fn since(log: &Path, offset: u64) -> impl Iterator<Item = Line> + use<> {
+pub fn read_from_offset(log: &Path, offset: u64) -> impl Iterator<Item = Line> + use<> {
     Lines::open_at(log, |_, length| Ok(offset.min(length))).into_iter().flatten()
 }
 
-/// Like [`since`], but lines of up to 32 MiB are whole.
+/// Like [`read_from_offset`], but lines of up to 32 MiB are whole.
 pub fn long_since(log: &Path, offset: u64) -> impl Iterator<Item = Line> + use<> {
     let lines = Lines::open_at(log, |_, length| Ok(offset.min(length)));
     lines.map(|lines| Lines { kept: KEPT_OF_LONG, ..lines }).into_iter().flatten()

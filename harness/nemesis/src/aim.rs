@@ -145,7 +145,7 @@ pub(crate) enum Availability {
 
 impl FaultScope {
     /// Chooses the nodes for a fault. The error is the reason why the fault is skipped.
-    pub(crate) fn draw(
+    pub(crate) fn choose_nodes(
         planned: &PlannedFault,
         services: &[Service],
         availability: impl Fn(NodeId) -> Availability,
@@ -235,7 +235,7 @@ mod tests {
         let fault = named.map_or(fault.clone(), |name| in_service(fault, name));
         let planned =
             PlannedFault { start: Duration::ZERO, stop: Duration::MAX, kind, fault, seed };
-        let aim = FaultScope::draw(&planned, &services, |_| Availability::Free)?;
+        let aim = FaultScope::choose_nodes(&planned, &services, |_| Availability::Free)?;
         Ok([aim.nodes, aim.others].map(|nodes| nodes.iter().map(|node| node.0).collect()))
     }
 

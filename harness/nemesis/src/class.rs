@@ -54,7 +54,7 @@ impl FaultClass {
     }
 
     /// The class as a phrase, such as `a power loss`.
-    pub fn words(self) -> &'static str {
+    pub fn display_text(self) -> &'static str {
         match self {
             FaultClass::Outage => "an outage",
             FaultClass::Clock => "a clock fault",

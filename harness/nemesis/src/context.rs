@@ -296,7 +296,7 @@ impl FaultContext<'_> {
     }
 
     /// The nodes that other faults hold now.
-    pub(super) fn held(&self) -> BTreeSet<NodeId> {
+    pub(super) fn held_nodes(&self) -> BTreeSet<NodeId> {
         self.holds.by_others(self.index)
     }
 
@@ -316,7 +316,7 @@ impl FaultContext<'_> {
             return Err("another fault has damaged or removed a member".to_owned());
         }
         self.check_caught_up()?;
-        self.behind().extend(nodes);
+        self.lagging_nodes().extend(nodes);
         Ok(())
     }
 
@@ -325,13 +325,13 @@ impl FaultContext<'_> {
         if self.others_in_force().any(|other| other.damages) {
             return Err("another fault has damaged a node".to_owned());
         }
-        let nodes = self.behind().clone();
+        let nodes = self.lagging_nodes().clone();
         for node in nodes {
             if !self.control.has_caught_up(node) {
                 return Err(format!("{node} has not caught up since an earlier fault"));
             }
             // A fault that has begun meanwhile may have damaged it again.
-            let mut behind = self.behind();
+            let mut behind = self.lagging_nodes();
             if !self.others_in_force().any(|other| other.damages) {
                 behind.remove(&node);
             }
@@ -346,7 +346,7 @@ impl FaultContext<'_> {
     }
 
     /// The nodes that must catch up before a fault may destroy another copy of the data.
-    pub(super) fn behind(&self) -> MutexGuard<'_, BTreeSet<NodeId>> {
+    pub(super) fn lagging_nodes(&self) -> MutexGuard<'_, BTreeSet<NodeId>> {
         self.behind.lock()
     }
 
@@ -369,7 +369,7 @@ impl FaultContext<'_> {
 
     /// Number of nodes that no fault holds if a fault takes `taken` more nodes.
     pub(super) fn nodes_left(&self, taken: usize) -> usize {
-        let held = self.held().iter().filter(|node| self.nodes.contains(node)).count();
+        let held = self.held_nodes().iter().filter(|node| self.nodes.contains(node)).count();
         self.nodes.len().saturating_sub(held + taken)
     }
 

@@ -205,13 +205,13 @@ impl NodeControl for FakeCluster {
                     MemberChange::Remove { node } => members.remove(&node),
                 };
                 if !members.values().any(|role| *role == MemberRole::Leader)
-                    && let Some(role) = members.values_mut().find(|role| role.votes())
+                    && let Some(role) = members.values_mut().find(|role| role.is_voter())
                 {
                     *role = MemberRole::Leader;
                 }
             }
             AdminAction::Transfer { to: Some(to) } if members.contains_key(&to) => {
-                for (node, role) in members.iter_mut().filter(|(_, role)| role.votes()) {
+                for (node, role) in members.iter_mut().filter(|(_, role)| role.is_voter()) {
                     *role = if *node == to { MemberRole::Leader } else { MemberRole::Voter };
                 }
             }

@@ -121,7 +121,7 @@ impl Footprint {
 }
 
 /// Moves starts and heals until no fault prevents another. Returns the plan sorted by start.
-pub(crate) fn separate(drawn: Vec<PlannedFault>, cluster: usize) -> Vec<PlannedFault> {
+pub(crate) fn resolve_conflicts(drawn: Vec<PlannedFault>, cluster: usize) -> Vec<PlannedFault> {
     let footprint = |planned: &PlannedFault| planned.fault.footprint(cluster);
     let rank = |planned: &PlannedFault| {
         let Footprint { nodes, changes_links, needs, .. } = footprint(planned);
@@ -178,7 +178,7 @@ mod tests {
             let start = Duration::from_secs(1);
             PlannedFault { start, stop: 3 * start, kind, fault: fault.unwrap(), seed: 0 }
         };
-        let plan = separate(faults.iter().map(planned).collect(), 3);
+        let plan = resolve_conflicts(faults.iter().map(planned).collect(), 3);
         let times = |fault: &PlannedFault| {
             (fault.kind.name, fault.start.as_millis(), fault.stop.as_millis())
         };

@@ -27,7 +27,7 @@ impl Holds {
     }
 
     /// Lets a fault choose its nodes, given those that others hold. No other fault chooses meanwhile.
-    pub(crate) fn take(
+    pub(crate) fn choose_and_hold(
         &self,
         fault: usize,
         choose: impl FnOnce(&BTreeSet<NodeId>) -> Result<Vec<NodeId>, String>,

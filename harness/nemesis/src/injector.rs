@@ -96,7 +96,7 @@ impl Injector {
 
     /// Restricts each fault to the nodes of those `services` to which it applies.
     #[must_use]
-    pub fn among(mut self, services: Vec<Service>) -> Injector {
+    pub fn with_services(mut self, services: Vec<Service>) -> Injector {
         self.services = services;
         self
     }
@@ -112,7 +112,7 @@ impl Injector {
             false if self.control.has_finished(node) => Availability::Finished,
             false => Availability::Free,
         };
-        let aim = FaultScope::draw(&self.plan[index], &self.services, availability)?;
+        let aim = FaultScope::choose_nodes(&self.plan[index], &self.services, availability)?;
         Ok(Some(self.aims[index].get_or_init(|| aim)))
     }
 
@@ -163,7 +163,7 @@ impl Injector {
         let mut rng = ChaCha8Rng::seed_from_u64(planned.seed);
         let aim = match self.aim(index) {
             Ok(aim) => aim,
-            Err(reason) => return skipped(record, reason),
+            Err(reason) => return mark_skipped(record, reason),
         };
         self.control.note_fault();
         let installed = planned.fault.install(&self.context(index), &mut rng, &mut record);
@@ -177,21 +177,21 @@ impl Injector {
                 if aim.is_some() {
                     record.parameters[record::QUORUM_LEFT_IN_GROUP] = json!(quorum_left);
                 }
-                note(&mut record, "install", observation);
+                record_observation(&mut record, "install", observation);
                 tracing::info!(fault = %record.description, outcome = ?record.outcome, "fault on");
                 self.keep(index, Active { fault, record: record.clone(), is_deferred: false });
                 record
             }
             Err(Skipped { reason }) => {
                 self.holds.release(index);
-                skipped(record, reason)
+                mark_skipped(record, reason)
             }
         }
     }
 
     /// The record of a fault that is not attempted.
     pub(super) fn skip(&self, index: usize, reason: &str) -> FaultRecord {
-        skipped(self.new_record(index), reason.to_owned())
+        mark_skipped(self.new_record(index), reason.to_owned())
     }
 
     fn new_record(&self, index: usize) -> FaultRecord {
@@ -210,11 +210,15 @@ impl Injector {
             tracing::info!(fault = %record.description, reason, "fault cannot be healed yet");
             // The record of the final heal does not mention the failed attempts.
             self.keep(index, Active { fault, record: record.clone(), is_deferred: true });
-            note(&mut record, "heal", Observation::Unconfirmed { reason, evidence: json!({}) });
+            record_observation(
+                &mut record,
+                "heal",
+                Observation::Unconfirmed { reason, evidence: json!({}) },
+            );
             return Some(record);
         }
         self.holds.release(index);
-        note(&mut record, "heal", observation);
+        record_observation(&mut record, "heal", observation);
         tracing::info!(fault = %record.description, outcome = ?record.outcome, "fault off");
         Some(record)
     }
@@ -275,7 +279,7 @@ pub(super) fn planned_record(
     }
 }
 
-pub(super) fn skipped(mut record: FaultRecord, reason: String) -> FaultRecord {
+pub(super) fn mark_skipped(mut record: FaultRecord, reason: String) -> FaultRecord {
     tracing::info!(fault = %record.description, reason, "fault skipped");
     record.outcome = FaultOutcome::Skipped;
     record.evidence = json!({ "install": {}, "summary": reason });
@@ -291,7 +295,7 @@ impl Drop for Injector {
 
 /// Merges an observation into the record. A fault counts as installed only if probes confirmed both
 /// its effect and its end.
-pub(super) fn note(record: &mut FaultRecord, phase: &str, observation: Observation) {
+pub(super) fn record_observation(record: &mut FaultRecord, phase: &str, observation: Observation) {
     let is_heal = phase == "heal";
     let (evidence, sentence) = match observation {
         Observation::Confirmed { evidence, summary } => {

@@ -10,9 +10,9 @@ use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-pub use self::paced::{lead_out, paced};
+pub use self::paced::{lead_out, plan_paced_faults};
 use super::fault::{ClusterShape, Fault, FaultKind};
-use super::footprint::separate;
+use super::footprint::resolve_conflicts;
 
 /// Options of a plan.
 #[derive(Debug, Clone)]
@@ -86,7 +86,7 @@ pub fn plan(options: &PlanOptions) -> Vec<PlannedFault> {
         Program::Mix => drawing.windows(ANOTHER_FAULT_PROBABILITY),
         Program::Swarm => drawing.swarm(),
     }
-    let mut faults = separate(drawing.faults, usize::from(options.nodes));
+    let mut faults = resolve_conflicts(drawing.faults, usize::from(options.nodes));
     stage(&mut faults, options, &mut drawing.rng);
     faults
 }

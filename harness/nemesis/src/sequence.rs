@@ -19,7 +19,7 @@ use tokio::sync::watch;
 use tracer::requests::{self, Request};
 use tracer::triggers::Whose;
 
-use crate::faults::{names_same, strike};
+use crate::faults::{event_triggered_fault, names_same};
 use crate::plan::PlannedFault;
 use crate::quiet::{self, QuietPeriods};
 use crate::record::{FaultOutcome, FaultRecord, OPTIONAL};
@@ -40,7 +40,9 @@ pub fn postponement(record: &FaultRecord) -> Duration {
 
 /// Whether a step waits for an event of the leader.
 pub fn awaits_leader(plan: &[PlannedFault]) -> bool {
-    plan.iter().filter_map(strike).any(|strike| strike.trigger.whose == Some(Whose::Leader))
+    plan.iter()
+        .filter_map(event_triggered_fault)
+        .any(|strike| strike.trigger.whose == Some(Whose::Leader))
 }
 
 /// Steps whose planned times overlap, or nearly so.
@@ -163,7 +165,7 @@ impl Sequence {
 
     fn of(plan: &[PlannedFault], episode_of: &[usize], episodes: Vec<Episode>) -> Sequence {
         let (mut positions, at_events): (Vec<usize>, Vec<usize>) =
-            (0..plan.len()).partition(|&position| strike(&plan[position]).is_none());
+            (0..plan.len()).partition(|&position| event_triggered_fault(&plan[position]).is_none());
         let timed = positions.len();
         positions.extend(at_events);
         let step = |(index, &position): (usize, &usize)| Step {
@@ -214,7 +216,7 @@ impl Sequence {
 
     /// Waits until the next episode can begin. A recovery causes events too, so the steps of earlier
     /// episodes wait for their events until then.
-    pub async fn ready(&self) {
+    pub async fn wait_until_ready(&self) {
         let mut changes = self.changes.subscribe();
         loop {
             {
@@ -267,7 +269,7 @@ impl Sequence {
     }
 
     /// A channel that has a value while no fault is active or pending, and the recovery is not confirmed yet.
-    pub fn unconfirmed(&self) -> watch::Receiver<Option<Healed>> {
+    pub fn watch_unconfirmed_recovery(&self) -> watch::Receiver<Option<Healed>> {
         self.unconfirmed.subscribe()
     }
 
@@ -301,7 +303,7 @@ impl Sequence {
         self.node_before(&self.state.lock(), self.steps.get(index)?)
     }
 
-    /// Waits until a timed step may begin, at most until [`Self::end`]. Fails with the reason why it is
+    /// Waits until a timed step may begin, at most until [`Self::stop_starting_steps`]. Fails with the reason why it is
     /// skipped.
     pub(crate) fn wait_for_permission(&self, index: usize) -> Result<(), &'static str> {
         let Some(step) = self.steps.get(index) else { return Ok(()) };
@@ -316,7 +318,7 @@ impl Sequence {
     }
 
     /// Notes the latest record of a step, and marks it if the run is valid without its effect.
-    pub(crate) fn note(&self, record: &mut FaultRecord) {
+    pub(crate) fn record_step(&self, record: &mut FaultRecord) {
         let index = record.index as usize;
         let Some(step) = self.steps.get(index) else { return };
         let mut state = self.state.lock();
@@ -362,7 +364,7 @@ impl Sequence {
     }
 
     /// Lets no further step begin.
-    pub(crate) fn end(&self) {
+    pub(crate) fn stop_starting_steps(&self) {
         let mut state = self.state.lock();
         state.has_ended = true;
         self.advance(&mut state);

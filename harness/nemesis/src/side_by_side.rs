@@ -62,7 +62,7 @@ impl Injector {
     pub fn serve(&self, actions: &Receiver<Action>, report: &(dyn Fn(Report) + Sync)) {
         let turns = &Turns::default();
         let record = &|mut record: FaultRecord| {
-            self.sequence.note(&mut record);
+            self.sequence.record_step(&mut record);
             report(Report::Record(Box::new(record)));
         };
         std::thread::scope(|scope| {
@@ -75,7 +75,7 @@ impl Injector {
             let mut strikes =
                 is_simulated.then(|| scope.spawn(move || self.follow_strikes(record)));
             let mut end_strikes = || {
-                self.sequence.end();
+                self.sequence.stop_starting_steps();
                 if let Some(Err(panic)) =
                     strikes.take().inspect(|_| self.end_strikes()).map(ScopedJoinHandle::join)
                 {

@@ -148,7 +148,7 @@ impl FaultSpec {
 
     /// The most similar fault that waits neither for an event nor for another step.
     #[must_use]
-    pub fn independent(&self) -> FaultSpec {
+    pub fn without_trigger(&self) -> FaultSpec {
         match &self.target {
             Target::Event(trigger) => FaultSpec::on_role(
                 self.kind,
@@ -198,11 +198,15 @@ impl FaultSpec {
     ///
     /// # Errors
     /// Fails with the reason, and perhaps a hint.
-    pub fn fault(&self, cluster: ClusterShape, random: u64) -> Result<Arc<dyn Fault>, String> {
+    pub fn resolve_fault(
+        &self,
+        cluster: ClusterShape,
+        random: u64,
+    ) -> Result<Arc<dyn Fault>, String> {
         let kind = self.kind;
         if let Some(service) = &self.service {
             let plain = FaultSpec { service: None, ..self.clone() };
-            return Ok(in_service(plain.fault(cluster, random)?, service));
+            return Ok(in_service(plain.resolve_fault(cluster, random)?, service));
         }
         let text = self.variant().unwrap_or_default();
         let found = match &self.target {
@@ -217,7 +221,7 @@ impl FaultSpec {
                 return hold::on_link((*from, *to), &self.parameters, cluster);
             }
             Target::Nodes(groups) => return exact::on_nodes(self, groups, cluster),
-            Target::Role(role) => match self.listed(role, cluster) {
+            Target::Role(role) => match self.listed_variant(role, cluster) {
                 Some(fault) if self.amount.is_some() => Some(exact::wrap(self, fault)),
                 None if role == FOLLOWER && !kind.needs_adapter() => {
                     return exact::on_follower(self, cluster);
@@ -230,7 +234,11 @@ impl FaultSpec {
 
     /// The variant with this role and the parameters. Parameters that are left out get their first
     /// value, as `both` in `partition leader`.
-    pub(crate) fn listed(&self, role: &str, cluster: ClusterShape) -> Option<Arc<dyn Fault>> {
+    pub(crate) fn listed_variant(
+        &self,
+        role: &str,
+        cluster: ClusterShape,
+    ) -> Option<Arc<dyn Fault>> {
         let text =
             self.parameters.iter().fold(role.to_owned(), |text, word| format!("{text}, {word}"));
         let variants = step_variants(self.kind, cluster);
@@ -325,7 +333,9 @@ mod tests {
 
     fn planned(text: &str, cluster: ClusterShape) -> Result<String, String> {
         let (kind, variant) = text.split_once(' ').unwrap();
-        Ok(FaultSpec::parse(fault_kind(kind).unwrap(), Some(variant))?.fault(cluster, 0)?.variant())
+        Ok(FaultSpec::parse(fault_kind(kind).unwrap(), Some(variant))?
+            .resolve_fault(cluster, 0)?
+            .variant())
     }
 
     #[test]

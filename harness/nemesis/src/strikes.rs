@@ -18,8 +18,8 @@ use tracer::requests::{self, Request};
 use tracer::triggers::{Effect, Hit, Scope, Struck};
 
 use crate::context::Observation;
-use crate::faults::{kind_of, losses};
-use crate::injector::{Injector, note, planned_record, skipped};
+use crate::faults::{describe_losses, kind_of};
+use crate::injector::{Injector, mark_skipped, planned_record, record_observation};
 use crate::record::{EVENT, FaultRecord};
 
 /// Maximum length of an event's name in a description, in characters.
@@ -66,7 +66,7 @@ impl Injector {
         record.parameters = json!({ EVENT: trigger, "seen": struck.seen });
         let hit = match &struck.hit {
             Ok(hit) => hit,
-            Err(reason) => return report(skipped(record, reason.clone())),
+            Err(reason) => return report(mark_skipped(record, reason.clone())),
         };
         record.targets = hit.nodes.iter().copied().map(NodeId).collect();
         record.description = description(struck, hit, self.nodes.len());
@@ -81,7 +81,7 @@ impl Injector {
             self.holds.set(index, &record.targets);
         }
         let seen = self.evidence(strike.effect, hit);
-        note(&mut record, "install", seen);
+        record_observation(&mut record, "install", seen);
         report(record.clone());
 
         let end = Duration::from_nanos(hit.time).saturating_add(strike.length);
@@ -95,7 +95,7 @@ impl Injector {
         };
         record.healed_time = Some(context.now());
         self.holds.release(index);
-        note(&mut record, "heal", seen);
+        record_observation(&mut record, "heal", seen);
         report(record);
     }
 
@@ -110,7 +110,7 @@ impl Injector {
                 evidence.insert(node.to_string(), json!({ "disk": report }));
                 reports.extend(report);
             }
-            summary += &format!(", with {}", losses(hit.lost, &reports));
+            summary += &format!(", with {}", describe_losses(hit.lost, &reports));
         }
         Observation::Confirmed { evidence: json!(evidence), summary }
     }

@@ -23,7 +23,7 @@ use serde::{Deserialize, Serialize};
 
 use super::PlatformError;
 use super::clock::try_clocks;
-use super::namespaces::enter::{UserNamespace, furnish, unshare_all};
+use super::namespaces::enter::{UserNamespace, set_up_environment, unshare_all};
 use super::namespaces::{Route, VethPair, install_nftables, try_iptables};
 use super::wait::wait_readable;
 use crate::disk::try_fuse;
@@ -98,7 +98,7 @@ impl Capabilities {
     }
 
     /// The reason why a capability is missing; none if it works.
-    pub fn missing(&self, capability: Capability) -> Option<&str> {
+    pub fn missing_reason(&self, capability: Capability) -> Option<&str> {
         self.failures.get(&capability).map(String::as_str)
     }
 
@@ -168,7 +168,7 @@ fn try_all(sink: &File) {
             // The child is killed once its report has been read, and this process with it.
             let _ = prctl::set_pdeathsig(Signal::SIGKILL);
             report(sink, Capability::Namespaces, Ok(()));
-            report(sink, Capability::Mounts, furnish(&[]));
+            report(sink, Capability::Mounts, set_up_environment(&[]));
             report(sink, Capability::Fuse, try_fuse());
             report(sink, Capability::Network, try_network());
             report(sink, Capability::Nftables, install_nftables(&["lo"]).map(drop));

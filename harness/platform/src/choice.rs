@@ -69,9 +69,9 @@ pub fn choose(
     capabilities: &Capabilities,
 ) -> Result<Chosen, PlatformError> {
     let needed = [Capability::Namespaces, Capability::Mounts, Capability::Network, fabric.needs()];
-    let missing = needed
-        .into_iter()
-        .find_map(|capability| capabilities.missing(capability).map(|reason| (capability, reason)));
+    let missing = needed.into_iter().find_map(|capability| {
+        capabilities.missing_reason(capability).map(|reason| (capability, reason))
+    });
     match (platform, missing) {
         (PlatformChoice::Loopback, _) => {
             Ok(Chosen::Loopback { why: "platform loopback, as requested".to_owned() })
@@ -81,7 +81,7 @@ pub fn choose(
             Ok(Chosen::Namespaces { fabric, why })
         }
         (PlatformChoice::Auto, Some((Capability::Nftables, reason)))
-            if capabilities.missing(Capability::Iptables).is_none() =>
+            if capabilities.missing_reason(Capability::Iptables).is_none() =>
         {
             let why = format!(
                 "platform namespaces with iptables, which has no packet faults: nftables missing ({reason})"

@@ -33,11 +33,11 @@ const NAMESPACE_SETTINGS: [(&str, &str, &str); 3] = [
 ///                          costs: nodes share one network; ...
 ///                          enable: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
 /// ```
-pub fn doctor(capabilities: &Capabilities) -> String {
+pub fn render_report(capabilities: &Capabilities) -> String {
     let mut text = String::new();
     for capability in Capability::ALL {
         let name = capability.name();
-        match capabilities.missing(capability) {
+        match capabilities.missing_reason(capability) {
             None => text.push_str(&format!("{name:<20}yes\n")),
             Some(NOT_TRIED) => text.push_str(&format!("{name:<20}no   {NOT_TRIED}\n")),
             Some(reason) => {
@@ -159,7 +159,7 @@ mod tests {
     #[test]
     fn every_missing_item_says_what_it_costs_and_what_would_enable_it() {
         let failures = Capability::ALL.map(|capability| (capability, "refused".to_owned()));
-        let text = doctor(&Capabilities::from_failures(failures));
+        let text = render_report(&Capabilities::from_failures(failures));
         for word in ["no   refused", "costs: ", "enable: "] {
             assert_eq!(text.matches(word).count(), Capability::ALL.len(), "{word}\n{text}");
         }
@@ -172,7 +172,7 @@ mod tests {
             (Capability::Namespaces, "refused".to_owned()),
             (Capability::Nftables, NOT_TRIED.to_owned()),
         ];
-        let text = doctor(&Capabilities::from_failures(failures));
+        let text = render_report(&Capabilities::from_failures(failures));
         assert_eq!(text.matches("enable: ").count(), 1, "{text}");
         assert!(text.contains(NOT_TRIED), "{text}");
     }
@@ -188,7 +188,7 @@ mod tests {
 
     #[test]
     fn a_machine_that_allows_everything_has_a_short_table() {
-        let text = doctor(&Capabilities::from_failures([]));
+        let text = render_report(&Capabilities::from_failures([]));
         assert_eq!(text.lines().count(), Capability::ALL.len() + 2, "{text}");
         assert!(!text.contains("enable: "), "{text}");
     }

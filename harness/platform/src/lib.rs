@@ -56,7 +56,7 @@ pub use clock::{ClockSetting, Clocks, SetClock, Strobe, real_time};
 pub use conditions::{
     Connections, LinkConditions, LinkCounters, LinkMeasurement, PacketTrain, TcpCounters,
 };
-pub use doctor::{doctor, missing_in_container};
+pub use doctor::{missing_in_container, render_report};
 pub use process::image::find_program;
 pub use record::{NodeId, hosts, output};
 

@@ -34,7 +34,7 @@ pub struct Finished {
 
 impl Finished {
     /// The stdout of a command that succeeded. The error has its status and its last output.
-    pub fn success(self) -> Result<String, String> {
+    pub fn into_stdout(self) -> Result<String, String> {
         let status = match self.status {
             Some(0) => return Ok(self.stdout),
             Some(code) => format!("status {code}"),
@@ -144,9 +144,9 @@ mod tests {
 
     #[test]
     fn a_failure_has_its_status_and_its_last_output() {
-        assert_eq!(shell("echo yes", LONG).unwrap().success().unwrap(), "yes");
+        assert_eq!(shell("echo yes", LONG).unwrap().into_stdout().unwrap(), "yes");
         let failed = shell("echo out; echo a >&2; echo b >&2; exit 3", LONG).unwrap();
-        assert_eq!(failed.success().unwrap_err(), "ended with status 3: a | b");
+        assert_eq!(failed.into_stdout().unwrap_err(), "ended with status 3: a | b");
     }
 
     #[test]

@@ -95,7 +95,7 @@ impl Hosts {
     }
 
     /// The nodes `n1` at 10.77.0.1 and so on; at most 253.
-    pub fn usual(nodes: u16) -> Hosts {
+    pub fn with_default_addresses(nodes: u16) -> Hosts {
         let mut addresses = Subnet::USUAL.addresses();
         let harness = addresses.next_back().expect("the subnet is not empty");
         let host = |(number, address)| Host::new(address, format!("n{number}"));
@@ -114,7 +114,7 @@ impl Hosts {
     }
 
     /// The lines for /etc/hosts that list these machines.
-    pub fn lines(&self) -> String {
+    pub fn etc_hosts_lines(&self) -> String {
         let mut text = String::new();
         for Host { address, name, aliases } in self.nodes.iter().chain([&self.harness]) {
             let aliases: String = aliases.iter().flat_map(|alias| [" ", alias]).collect();
@@ -143,6 +143,9 @@ mod tests {
 
     #[test]
     fn the_usual_nodes_have_their_numbers_in_their_addresses() {
-        assert_eq!(Hosts::usual(2).lines(), "10.77.0.1 n1\n10.77.0.2 n2\n10.77.0.254 harness\n");
+        assert_eq!(
+            Hosts::with_default_addresses(2).etc_hosts_lines(),
+            "10.77.0.1 n1\n10.77.0.2 n2\n10.77.0.254 harness\n"
+        );
     }
 }

@@ -61,7 +61,7 @@ fn escaped(text: &str, kept: &[&str], has_colours: bool) -> String {
 }
 
 /// Formats an error with its causes, each only once: some messages contain their cause already.
-pub fn chain(error: &(dyn std::error::Error + 'static)) -> String {
+pub fn format_error_chain(error: &(dyn std::error::Error + 'static)) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();
     while let Some(error) = cause {
@@ -103,9 +103,9 @@ mod tests {
     #[test]
     fn a_cause_is_told_once() {
         let error = |text| Told { text, source: std::io::Error::other("no space left") };
-        assert_eq!(chain(&error("write x")), "write x: no space left");
+        assert_eq!(format_error_chain(&error("write x")), "write x: no space left");
         assert_eq!(
-            chain(&error("write x: no space left\nhint: y")),
+            format_error_chain(&error("write x: no space left\nhint: y")),
             "write x: no space left\nhint: y"
         );
     }

@@ -38,7 +38,7 @@ refusals! {
 }
 
 /// The error that records a correct "no" with this reason.
-pub fn marked(reason: &str) -> String {
+pub fn mark_as_refusal(reason: &str) -> String {
     format!("{MARK}{reason}")
 }
 

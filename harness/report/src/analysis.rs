@@ -32,7 +32,7 @@ pub fn analyze(
     faults: &[FaultRecord],
     checks: Vec<Check>,
 ) -> Results {
-    judge(folder, Recording { run, facts, events, faults }, checks).results
+    analyze_with_metrics(folder, Recording { run, facts, events, faults }, checks).results
 }
 
 /// A checked run: everything from which its files and its summary are built.
@@ -48,7 +48,11 @@ pub struct Judged<'a> {
 
 impl<'a> Judged<'a> {
     /// Adds the metrics to results that were made earlier.
-    pub(crate) fn again(folder: &Path, recording: Recording<'a>, results: &Results) -> Judged<'a> {
+    pub(crate) fn from_earlier_results(
+        folder: &Path,
+        recording: Recording<'a>,
+        results: &Results,
+    ) -> Judged<'a> {
         let measurement = Measurement::in_folder(folder, recording);
         Judged { results: results.clone(), recording, measurement, warning: None }
     }
@@ -73,7 +77,7 @@ impl Serialize for Judged<'_> {
 }
 
 /// Like [`analyze`], and keeps the metrics.
-pub fn judge<'a>(
+pub fn analyze_with_metrics<'a>(
     folder: Option<&Path>,
     recording: Recording<'a>,
     mut checks: Vec<Check>,
@@ -83,7 +87,7 @@ pub fn judge<'a>(
         || Measurement::new(recording, None),
         |it| Measurement::in_folder(it, recording),
     );
-    let operations = operations::pair(events);
+    let operations = operations::pair_events(events);
 
     let fault_counts = measure::fault_counts(faults);
     let windows = measure::fault_windows(faults, facts.end);
@@ -92,11 +96,11 @@ pub fn judge<'a>(
         checks.push(run_checks::nothing_judged());
     }
     let assertions = folder.map(Assertions::read).unwrap_or_default();
-    checks.push(run_checks::complete(run, facts));
+    checks.push(run_checks::check_complete(run, facts));
     if run.checklist.has(ASSERTIONS) || assertions.are_reported() {
         checks.push(assertions.check());
     }
-    checks.push(run_checks::faults(run, &fault_counts, faults));
+    checks.push(run_checks::check_faults(run, &fault_counts, faults));
     if !run_checks::requested_kinds(run).is_empty() {
         checks.push(run_checks::exercised_under_fault(run, &windows, &operations));
     }
@@ -106,11 +110,11 @@ pub fn judge<'a>(
     // The harness does not see the processes and logs of an external cluster.
     let sees_nodes = run.system != "external" || !facts.node_findings.is_empty();
     if sees_nodes && checks.iter().all(|check| check.name != CRASH) {
-        checks.push(run_checks::crash(facts, folder.map(node_log::counts)));
+        checks.push(run_checks::check_crash(facts, folder.map(node_log::count_log_lines)));
     }
     checks.extend(measurement.limit_checks(run));
 
-    let operations = operations::measured(operations);
+    let operations = operations::measured_operations(operations);
     let counts = measure::function_counts(&operations);
 
     let mut recovery = recovery_check::judge(facts, &measurement, &operations);
@@ -119,7 +123,7 @@ pub fn judge<'a>(
         let is_broken = folder.is_some_and(|folder| folder.join(CONTROL_FILE).exists());
         checks.retain(|check| counts_in_control(run, check, is_broken));
     }
-    let (checks, waived) = run.checklist.settle(checks);
+    let (checks, waived) = run.checklist.reconcile_checks(checks);
     let verdict = checks.iter().map(|check| check.verdict).max().unwrap_or(Verdict::Unknown);
     let mut results = Results {
         format: FORMAT,
@@ -137,7 +141,9 @@ pub fn judge<'a>(
         facts: facts.clone(),
     };
     results.summary = summary(folder, recording, &results, &measurement.metrics);
-    results.summary.extend(assertions.unevaluated().map(|sentence| format!(" {sentence}.")));
+    results
+        .summary
+        .extend(assertions.unevaluated_message().map(|sentence| format!(" {sentence}.")));
     Judged { results, recording, measurement, warning: assertions.warning() }
 }
 
@@ -170,7 +176,7 @@ fn summary(
     if let Some(failure) = facts.harness_failures.first() {
         sentences.push(format!("The harness itself failed: {failure}"));
     }
-    let recovery = words::sentence(&results.recovery.summary);
+    let recovery = words::capitalise(&results.recovery.summary);
     let leads_with_recovery = results.exit() == Exit::NotRecovered;
     if leads_with_recovery {
         sentences.push(recovery.clone());
@@ -183,7 +189,12 @@ fn summary(
         sentences.extend(circumstances(explained, results));
         let installed =
             folder.map(|folder| node_log::snapshots_installed(folder, facts)).unwrap_or_default();
-        sentences.extend(background::of(explained, faults, &facts.roles, &installed));
+        sentences.extend(background::describe_background(
+            explained,
+            faults,
+            &facts.roles,
+            &installed,
+        ));
     }
     let model = disk_losses::needed_model(results, faults);
     sentences.extend(model.map(|model| format!("The finding {model}")));
@@ -208,7 +219,7 @@ fn found(results: &Results) -> String {
             let mut names = Vec::from_iter(results.checks.iter().filter_map(combined::workload_of));
             names.sort_unstable();
             names.dedup();
-            format!("All checks passed, for the workloads {}", words::list(&names))
+            format!("All checks passed, for the workloads {}", words::join_with_and(&names))
         }
         Verdict::Valid => {
             let first = results.checks.first().map_or("", |check| check.summary.as_str());
@@ -256,12 +267,14 @@ fn circumstances(explained: &[CounterexampleOperation], results: &Results) -> Op
         faults if faults.len() <= FAULTS_TOLD => {
             format!("while this was active: {}", faults.join("; "))
         }
-        faults => format!("while {} were active", words::counted(faults.len() as u64, "fault")),
+        faults => {
+            format!("while {} were active", words::format_count(faults.len() as u64, "fault"))
+        }
     };
     Some(format!(
         "The first counterexample took place from {} to {}, {during}",
-        words::moment(from),
-        words::moment(to)
+        words::format_time(from),
+        words::format_time(to)
     ))
 }
 
@@ -269,19 +282,19 @@ fn setting(run: &RunInfo, facts: &RunFacts, results: &Results, metrics: &Metrics
     let served = metrics.row(&Scope::default()).map_or("no operation".to_owned(), |row| {
         format!(
             "{} of {}",
-            words::share(row.served, row.due),
-            words::counted(row.due, "scheduled operation")
+            words::format_percent(row.served, row.due),
+            words::format_count(row.due, "scheduled operation")
         )
     });
     let installed = results
         .faults
         .iter()
         .filter(|counts| counts.installed > 0)
-        .map(|counts| words::counted(counts.installed, &format!("{} fault", counts.kind)))
+        .map(|counts| words::format_count(counts.installed, &format!("{} fault", counts.kind)))
         .collect::<Vec<_>>();
     let under = match installed.as_slice() {
         [] => "with no fault active".to_owned(),
-        kinds => format!("with {}", words::list(kinds)),
+        kinds => format!("with {}", words::join_with_and(kinds)),
     };
     let stopped = match &facts.proved {
         Some(proved) if run.options["stop_at_crash"] == true => {
@@ -297,7 +310,7 @@ fn setting(run: &RunInfo, facts: &RunFacts, results: &Results, metrics: &Metrics
     };
     format!(
         "{}{with} served {served} in {} {under}{stopped}",
-        words::counted(u64::from(run.nodes), "node"),
+        words::format_count(u64::from(run.nodes), "node"),
         words::duration(metrics.load_end.saturating_sub(facts.workload_start)),
     )
 }
@@ -345,7 +358,14 @@ mod tests {
     }
 
     fn steady(run: &RunInfo, facts: &RunFacts, faults: &[FaultRecord]) -> Results {
-        analyze(None, run, facts, &fixtures::steady(), faults, vec![fixtures::valid_check()])
+        analyze(
+            None,
+            run,
+            facts,
+            &fixtures::steady_read_events(),
+            faults,
+            vec![fixtures::valid_check()],
+        )
     }
 
     fn installed() -> Vec<FaultRecord> {
@@ -452,7 +472,14 @@ mod tests {
     #[test]
     fn nothing_judged_is_unknown() {
         let run = fixtures::run(&["none"]);
-        let results = analyze(None, &run, &fixtures::facts(), &fixtures::steady(), &[], Vec::new());
+        let results = analyze(
+            None,
+            &run,
+            &fixtures::facts(),
+            &fixtures::steady_read_events(),
+            &[],
+            Vec::new(),
+        );
         assert_eq!(results.verdict, Verdict::Unknown);
     }
 
@@ -516,18 +543,20 @@ mod tests {
         assert_eq!(named(&results, crate::checklist::COMPLETE).summary, words);
         assert!(crate::junit::render(&run, &facts, &results, &[]).unwrap().contains(words));
         let checks = vec![fixtures::invalid_check()];
-        let invalid = analyze(None, &run, &facts, &fixtures::steady(), &installed(), checks);
+        let invalid =
+            analyze(None, &run, &facts, &fixtures::steady_read_events(), &installed(), checks);
         assert_eq!(invalid.exit(), Exit::Invalid);
     }
 
     #[test]
     fn the_fields_for_scripts_count_operations_that_were_not_served() {
         let (run, facts) = (fixtures::run(&["partition"]), fixtures::facts());
-        let (mut events, faults) = (fixtures::steady(), installed());
+        let (mut events, faults) = (fixtures::steady_read_events(), installed());
         for event in events.iter_mut().filter(|event| event.time == 8_600 * MS) {
             event.scheduled = Some(7_600 * MS);
         }
-        let judged = judge(None, Recording::new(&run, &facts, &events, &faults), Vec::new());
+        let judged =
+            analyze_with_metrics(None, Recording::new(&run, &facts, &events, &faults), Vec::new());
         let file = serde_json::to_value(&judged).unwrap();
         let row = |scope: serde_json::Value| {
             let mut rows = file["latency"].as_array().unwrap().iter();

@@ -16,7 +16,7 @@ const BEFORE: u64 = 10_000_000_000;
 const EVENTS_MAX: usize = 3;
 
 /// One sentence about what happened to the nodes of a counterexample before it. `None` if nothing did.
-pub(crate) fn of(
+pub(crate) fn describe_background(
     operations: &[CounterexampleOperation],
     faults: &[FaultRecord],
     roles: &[RoleSample],
@@ -34,7 +34,7 @@ pub(crate) fn of(
     let mut leaders = BTreeSet::new();
     for (number, sample) in roles.iter().enumerate() {
         for (node, now) in sample.nodes.iter().filter(|(node, _)| is_involved(node)) {
-            if !now.leads() {
+            if !now.is_leader() {
                 leaders.remove(node);
             } else if leaders.insert(*node) && number > 0 {
                 events.push((sample.time, format!("{node} became the leader")));
@@ -44,10 +44,12 @@ pub(crate) fn of(
     events.retain(|(time, _)| (from.saturating_sub(BEFORE)..=to).contains(time));
     events.sort();
     let latest = &events[events.len().saturating_sub(EVENTS_MAX)..];
-    let told: Vec<String> =
-        latest.iter().map(|(time, text)| format!("{text} at {}", words::moment(*time))).collect();
+    let told: Vec<String> = latest
+        .iter()
+        .map(|(time, text)| format!("{text} at {}", words::format_time(*time)))
+        .collect();
     (!told.is_empty()).then(|| {
-        format!("Shortly before, on the nodes of these operations: {}", words::list(&told))
+        format!("Shortly before, on the nodes of these operations: {}", words::join_with_and(&told))
     })
 }
 
@@ -75,10 +77,18 @@ mod tests {
         let roles = [sample(0, "follower"), sample(3_500_000_000, "leader")];
         let installed = [(3_200_000_000, NodeId(1)), (3_300_000_000, NodeId(2))];
         assert_eq!(
-            of(operations, &[kill(1, 3)], &roles, &installed).unwrap(),
+            describe_background(operations, &[kill(1, 3)], &roles, &installed).unwrap(),
             "Shortly before, on the nodes of these operations: `kill n1` ended at 3.000 s, n1 installed a snapshot at 3.200 s and n1 \
             became the leader at 3.500 s"
         );
-        assert_eq!(of(operations, &[kill(2, 3), kill(1, 9)], &roles[1..], &installed[1..]), None);
+        assert_eq!(
+            describe_background(
+                operations,
+                &[kill(2, 3), kill(1, 9)],
+                &roles[1..],
+                &installed[1..]
+            ),
+            None
+        );
     }
 }

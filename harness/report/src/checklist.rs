@@ -81,12 +81,12 @@ pub fn waiver(name: &str) -> &str {
 }
 
 /// A check that lacks evidence for this `reason`.
-pub fn unknown(name: &str, summary: impl Into<String>, reason: impl Into<String>) -> Check {
+pub fn unknown_check(name: &str, summary: impl Into<String>, reason: impl Into<String>) -> Check {
     Check { reason: Some(reason.into()), ..Check::new(name, Verdict::Unknown, summary.into()) }
 }
 
 /// Marks an unknown check as waived. `why` names the waiver, for example `--waive cluster`.
-pub fn waived(check: Check, why: &str) -> Check {
+pub fn mark_waived(check: Check, why: &str) -> Check {
     let summary = check.reason.clone().unwrap_or_else(|| check.summary.clone());
     Check { summary, reason: Some(format!("{WAIVED}{why}")), ..check }
 }
@@ -122,7 +122,7 @@ impl Checklist {
 
     /// Matches the list against the checks that a run has `made`. Returns the checks that decide the verdict, and those
     /// that were waived. A violation counts even if its check is waived or not listed.
-    pub(crate) fn settle(&self, mut made: Vec<Check>) -> (Vec<Check>, Vec<Check>) {
+    pub(crate) fn reconcile_checks(&self, mut made: Vec<Check>) -> (Vec<Check>, Vec<Check>) {
         made.extend(self.earlier.iter().cloned());
         // A checker may name its check after its anomaly, such as `long-fork`, and not after the property.
         // The properties of a history are checked together, so one such check stands for all.
@@ -132,12 +132,16 @@ impl Checklist {
             if made.iter().all(|check| check.name != *name) {
                 let reason = "the run did not get as far as this check";
                 let is_waived = self.waiver_of(name).is_some();
-                made.push(unknown(name, NOT_CHECKED, if is_waived { NOT_CHECKED } else { reason }));
+                made.push(unknown_check(
+                    name,
+                    NOT_CHECKED,
+                    if is_waived { NOT_CHECKED } else { reason },
+                ));
             }
         }
         let apply = |check: Check| match self.waiver_of(&check.name) {
             Some(why) if check.verdict == Verdict::Unknown && !is_waived(&check) => {
-                waived(check, why)
+                mark_waived(check, why)
             }
             _ => check,
         };
@@ -160,7 +164,7 @@ mod tests {
             earlier: Vec::new(),
         };
         let made = made.map(|verdict| Check::new(name, verdict, String::new()));
-        let (checks, waived) = list.settle(Vec::from_iter(made));
+        let (checks, waived) = list.reconcile_checks(Vec::from_iter(made));
         (checks.iter().map(|check| check.verdict).collect(), waived.len())
     }
 
@@ -168,7 +172,8 @@ mod tests {
     fn a_checker_may_give_its_check_another_name_than_the_property() {
         let required = vec!["parallel-snapshot-isolation".to_owned()];
         let list = Checklist { required, ..Checklist::default() };
-        let verdicts = |made| Vec::from_iter(list.settle(made).0.iter().map(|it| it.verdict));
+        let verdicts =
+            |made| Vec::from_iter(list.reconcile_checks(made).0.iter().map(|it| it.verdict));
         assert_eq!(verdicts(vec![Check::new("long-fork", Valid, String::new())]), [Valid]);
         assert_eq!(verdicts(Vec::new()), [Unknown]);
     }

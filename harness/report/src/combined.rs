@@ -62,7 +62,7 @@ impl Clients {
     }
 
     /// Whether `process` belongs to one of these workers.
-    pub fn have(self, process: Process) -> bool {
+    pub fn contains_process(self, process: Process) -> bool {
         let is_theirs = |number| self.workers().contains(&((number % self.total as u64) as usize));
         self.are_all() || matches!(process, Process::Client(number) if is_theirs(number))
     }
@@ -72,7 +72,7 @@ impl Clients {
         if self.are_all() {
             return Cow::Borrowed(events);
         }
-        events.iter().filter(|event| self.have(event.process)).cloned().collect()
+        events.iter().filter(|event| self.contains_process(event.process)).cloned().collect()
     }
 }
 
@@ -108,7 +108,8 @@ mod tests {
     #[test]
     fn a_process_stays_with_its_workload_after_an_info() {
         let divided = Clients::divide(&[2, 3]);
-        let part = |number| divided.iter().position(|part| part.have(Process::Client(number)));
+        let part =
+            |number| divided.iter().position(|part| part.contains_process(Process::Client(number)));
         assert_eq!([1, 2, 4, 5, 6, 7, 14].map(part), [0, 1, 1, 0, 0, 1, 1].map(Some));
     }
 

@@ -22,7 +22,8 @@ pub struct OutputEnd {
 
 /// All executions, in the order of their starts; none for a run without test commands.
 pub fn executions(run: &Path) -> Vec<CommandRecord> {
-    let mut all: Vec<CommandRecord> = recorded_run::lines(&run.join(FILE)).unwrap_or_default();
+    let mut all: Vec<CommandRecord> =
+        recorded_run::read_json_lines(&run.join(FILE)).unwrap_or_default();
     all.sort_by_key(|execution| execution.number);
     all
 }

@@ -15,8 +15,9 @@ const KINDS_MAX: usize = 3;
 
 /// The whole sentence, without a full stop.
 pub(crate) fn sentence(results: &Results, metrics: &Metrics) -> String {
-    let faults =
-        words::list(&Vec::from_iter([faults(results)].into_iter().chain(changes(metrics))));
+    let faults = words::join_with_and(&Vec::from_iter(
+        [describe_faults(results)].into_iter().chain(describe_leader_changes(metrics)),
+    ));
     format!("{} under {faults}", of_history(results))
 }
 
@@ -25,7 +26,7 @@ pub(crate) fn of_history(results: &Results) -> String {
     let operations: u64 = results.operations.iter().map(|counts| counts.invoked).sum();
     // Without these words, a reader could take the number for that of the wrong operations.
     let history = if results.exit() == Exit::Valid { "" } else { "a history of " };
-    format!("{}: {history}{}", claim(results), words::counted(operations, "operation"))
+    format!("{}: {history}{}", claim(results), words::format_count(operations, "operation"))
 }
 
 fn claim(results: &Results) -> String {
@@ -56,13 +57,13 @@ fn claim(results: &Results) -> String {
 }
 
 /// The faults that took effect, such as `3 partitions, 1 clock-jump fault`.
-pub(crate) fn faults(results: &Results) -> String {
+pub(crate) fn describe_faults(results: &Results) -> String {
     let kinds = Vec::from_iter(results.faults.iter().filter(|counts| counts.installed > 0));
     let counted = |counts: &&FaultCounts| match counts.kind.as_str() {
         noun @ ("partition" | "kill" | "pause" | "restart") => {
-            words::counted(counts.installed, noun)
+            words::format_count(counts.installed, noun)
         }
-        kind => words::counted(counts.installed, &format!("{kind} fault")),
+        kind => words::format_count(counts.installed, &format!("{kind} fault")),
     };
     match kinds.len() {
         0 => "no faults".to_owned(),
@@ -75,7 +76,7 @@ pub(crate) fn faults(results: &Results) -> String {
 }
 
 /// Such as `19 leader changes`; none if no leader change was seen.
-pub(crate) fn changes(metrics: &Metrics) -> Option<String> {
+pub(crate) fn describe_leader_changes(metrics: &Metrics) -> Option<String> {
     let count = metrics.asked?.leader_changes.filter(|count| *count > 0)?;
-    Some(words::counted(count, "leader change"))
+    Some(words::format_count(count, "leader change"))
 }

@@ -32,7 +32,7 @@ pub enum Place {
 
 impl Place {
     /// The place as text for display.
-    pub fn words(self) -> &'static str {
+    pub fn display_text(self) -> &'static str {
         match self {
             Place::Leader => "on the leader, hit",
             Place::Follower => "on a follower, hit",
@@ -61,7 +61,7 @@ pub struct CoverageCell {
 
 impl CoverageCell {
     /// Whether any operation overlapped with the fault.
-    pub fn happened(&self) -> bool {
+    pub fn has_operations(&self) -> bool {
         self.in_flight + self.started > 0
     }
 }
@@ -149,7 +149,7 @@ pub(crate) fn leader_at(roles: &[RoleSample], time: u64) -> Option<String> {
     // During an election there is no leader; the previous one does not count.
     let (last, before) = roles[..looks].split_last()?;
     let of = |sample: &RoleSample| -> Option<NodeId> {
-        let leaders = sample.nodes.iter().filter(|(_, role)| role.leads());
+        let leaders = sample.nodes.iter().filter(|(_, role)| role.is_leader());
         leaders.max_by_key(|(_, role)| role.term).map(|(&node, _)| node)
     };
     of(last).or_else(|| before.last().and_then(of)).map(|node| node.to_string())
@@ -159,7 +159,7 @@ pub(crate) fn leader_at(roles: &[RoleSample], time: u64) -> Option<String> {
 mod tests {
     use super::*;
     use crate::fixtures::{self, Op, SECOND};
-    use crate::operations::pair;
+    use crate::operations::pair_events;
     use crate::results::NodeRole;
 
     fn look(seconds: u64, leader: u16, term: u64) -> RoleSample {
@@ -180,7 +180,7 @@ mod tests {
     fn cells(ops: &[Op], roles: &[RoleSample]) -> Vec<CoverageCell> {
         let events = fixtures::history(ops);
         let faults = [fixtures::fault("pause", FaultOutcome::Installed)];
-        coverage(&pair(&events), &faults, roles, 10 * SECOND)
+        coverage(&pair_events(&events), &faults, roles, 10 * SECOND)
     }
 
     #[test]
@@ -194,14 +194,14 @@ mod tests {
         assert_eq!(of("write", Place::Leader), (1, 0, 1));
         assert_eq!(of("read", Place::Leader), (0, 1, 1));
         assert_eq!(of("write", Place::Follower), (0, 0, 0));
-        assert!(cells.iter().any(|cell| !cell.happened()));
+        assert!(cells.iter().any(|cell| !cell.has_operations()));
     }
 
     #[test]
     fn without_looks_at_the_nodes_the_role_is_not_known() {
         let cells = cells(&[op(0, "write", 3990, 20)], &[]);
         let met: Vec<Place> =
-            cells.iter().filter(|cell| cell.happened()).map(|cell| cell.place).collect();
+            cells.iter().filter(|cell| cell.has_operations()).map(|cell| cell.place).collect();
         assert_eq!(met, [Place::NotKnown]);
     }
 

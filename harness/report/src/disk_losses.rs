@@ -90,12 +90,12 @@ pub fn lost_files(faults: &[FaultRecord]) -> Vec<LostFile> {
 /// Says which disk model a finding needs; none for a run without a finding or a power loss.
 pub(crate) fn needed_model(results: &Results, faults: &[FaultRecord]) -> Option<String> {
     let has_finding = matches!(results.exit(), Exit::Invalid | Exit::NotRecovered);
-    model_of(faults).filter(|_| has_finding)
+    describe_disk_model(faults).filter(|_| has_finding)
 }
 
 /// Says which disk model allows the power losses among these faults, as the predicate of a sentence
 /// about a finding; none without power losses.
-pub fn model_of(faults: &[FaultRecord]) -> Option<String> {
+pub fn describe_disk_model(faults: &[FaultRecord]) -> Option<String> {
     let losses = of_faults(faults);
     let model = &losses.first()?.model;
     let beyond: BTreeSet<&String> = losses.iter().flat_map(|loss| &loss.beyond_ext4).collect();
@@ -119,7 +119,7 @@ pub fn model_of(faults: &[FaultRecord]) -> Option<String> {
 impl DiskLoss {
     /// One line for each file and name.
     pub(crate) fn lines(&self) -> Vec<String> {
-        let more = |count, what| (count > 0).then(|| words::counted(count, what));
+        let more = |count, what| (count > 0).then(|| words::format_count(count, what));
         let files = self.files.iter().map(FileLoss::words);
         let files = files.chain(more(self.more_files, "more file"));
         files.chain(self.names.clone()).chain(more(self.more_names, "more name")).collect()
@@ -150,8 +150,8 @@ impl ByteRanges {
         let shown: u64 = self.ranges.iter().map(|(start, end)| end.saturating_sub(*start)).sum();
         let more = (shown < self.bytes).then(|| "more".to_owned());
         let ranges = Vec::from_iter(self.ranges.iter().map(range).chain(more));
-        let bytes = words::counted(self.bytes, "byte");
-        (self.bytes > 0).then(|| format!("{bytes} {why}, at {}", words::list(&ranges)))
+        let bytes = words::format_count(self.bytes, "byte");
+        (self.bytes > 0).then(|| format!("{bytes} {why}, at {}", words::join_with_and(&ranges)))
     }
 }
 

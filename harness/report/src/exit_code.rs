@@ -100,7 +100,7 @@ impl Exit {
     }
 
     /// The result in a few lowercase words, for display.
-    pub fn word(self) -> &'static str {
+    pub fn label(self) -> &'static str {
         match self {
             Exit::Valid => "valid",
             Exit::Invalid => "invalid",
@@ -151,7 +151,7 @@ pub struct Tally {
 
 impl Tally {
     /// The tally of a command that checks nothing, and has done its one job.
-    pub fn done() -> Tally {
+    pub fn single_success() -> Tally {
         Tally::from(Exit::Valid)
     }
 
@@ -284,8 +284,8 @@ impl FromIterator<Exit> for Tally {
 
 /// The code of a [`Tally`] of these codes. It is [`VALID`] without any, and a code of another program
 /// takes precedence.
-pub fn worst(codes: impl IntoIterator<Item = i32>) -> i32 {
-    let mut tally = Tally::done();
+pub fn worst_exit_code(codes: impl IntoIterator<Item = i32>) -> i32 {
+    let mut tally = Tally::single_success();
     for code in codes {
         match Exit::from_code(code) {
             result if result.code() == code => tally.add(result),
@@ -350,7 +350,7 @@ mod tests {
                 && tally.gaps == 0
                 && !tally.is_stopped;
             assert_eq!(exit.code() == 0, is_earned, "{tally:?}");
-            assert_eq!(exit.word() == "valid", is_earned, "{tally:?}");
+            assert_eq!(exit.label() == "valid", is_earned, "{tally:?}");
             assert_eq!(exit.verdict() == Verdict::Valid, is_earned, "{tally:?}");
 
             let has_only_runs = tally.count(Exit::Valid) + without_verdict == tally.total();
@@ -382,6 +382,13 @@ mod tests {
             assert_eq!(Exit::from_code(exit.code()), exit);
         }
         assert_eq!(Exit::from_code(101), Exit::HarnessFailure);
-        assert_eq!([worst([]), worst([UNKNOWN, INVALID]), worst([INVALID, 101])], [0, 1, 101]);
+        assert_eq!(
+            [
+                worst_exit_code([]),
+                worst_exit_code([UNKNOWN, INVALID]),
+                worst_exit_code([INVALID, 101])
+            ],
+            [0, 1, 101]
+        );
     }
 }

@@ -96,7 +96,10 @@ pub fn write_report(
     events: &[Event],
     faults: &[FaultRecord],
 ) -> Result<PathBuf, WriteError> {
-    write_page(folder, &Judged::again(folder, Recording { run, facts, events, faults }, results))
+    write_page(
+        folder,
+        &Judged::from_earlier_results(folder, Recording { run, facts, events, faults }, results),
+    )
 }
 
 fn write_page(folder: &Path, judged: &Judged<'_>) -> Result<PathBuf, WriteError> {
@@ -178,14 +181,16 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let folder = root.path().join("register-partition/20261122T130501Z-42");
         let (run, facts) = (fixtures::run(&["none"]), fixtures::facts());
-        let events = fixtures::steady();
+        let events = fixtures::steady_read_events();
         let results =
             analysis::analyze(None, &run, &facts, &events, &[], vec![fixtures::valid_check()]);
         write_run(&folder, &run).unwrap();
         fs::create_dir_all(folder.join("nodes/n1")).unwrap();
         fs::write(folder.join("nodes/n1/log"), "").unwrap();
         let recording = Recording::new(&run, &facts, &events, &[]);
-        let report = write_judged(&folder, &Judged::again(&folder, recording, &results)).unwrap();
+        let report =
+            write_judged(&folder, &Judged::from_earlier_results(&folder, recording, &results))
+                .unwrap();
         for _ in 0..2 {
             link_latest(root.path(), &folder).unwrap();
         }

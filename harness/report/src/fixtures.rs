@@ -102,7 +102,7 @@ pub fn history(ops: &[Op]) -> Vec<Event> {
 
 /// A read every 100 ms. It takes 10 ms, but 50 ms from 4 s to 6 s, where every fifth read is
 /// `info`.
-pub fn steady() -> Vec<Event> {
+pub fn steady_read_events() -> Vec<Event> {
     let ops: Vec<Op> = (0..100)
         .map(|position| {
             let start = position * 100;

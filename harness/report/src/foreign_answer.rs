@@ -26,7 +26,7 @@ pub(crate) fn in_counterexample(
             to key {} at {} and never to key {}",
             read.label,
             write.key.as_ref()?,
-            words::moment(write.time),
+            words::format_time(write.time),
             answer.key.as_ref()?,
         ))
     })

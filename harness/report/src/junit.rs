@@ -152,7 +152,8 @@ mod tests {
         let run = RunInfo { command: text.to_owned(), ..fixtures::run(&["kill"]) };
         let facts = RunFacts { harness_failures: vec![text.to_owned()], ..fixtures::facts() };
         let checks = vec![Check::new("linearizable", Verdict::Unknown, text.to_owned())];
-        let results = analysis::analyze(None, &run, &facts, &fixtures::steady(), &[], checks);
+        let results =
+            analysis::analyze(None, &run, &facts, &fixtures::steady_read_events(), &[], checks);
         let xml = render(&run, &facts, &results, &[]).unwrap();
         assert!(xml.chars().all(|sign| matches!(sign, '\n' | ' '..='~')), "{xml}");
         assert_eq!(xml.matches(r"a\uffff\ufffe").count(), 5, "{xml}");
@@ -167,7 +168,8 @@ mod tests {
             fixtures::fault("kill", FaultOutcome::Indeterminate),
         ];
         let checks = vec![fixtures::invalid_check()];
-        let results = analysis::analyze(None, &run, &facts, &fixtures::steady(), &faults, checks);
+        let results =
+            analysis::analyze(None, &run, &facts, &fixtures::steady_read_events(), &faults, checks);
         let xml = render(&run, &facts, &results, &faults).unwrap();
         expect![[r#"
             <?xml version="1.0" encoding="UTF-8"?>

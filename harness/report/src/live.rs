@@ -19,7 +19,7 @@ pub const CLEAR: &str = "\r\x1b[2K";
 
 /// The text that replaces the current line of a terminal. Wrapping is off meanwhile, so that a long
 /// line is cut instead of doubled.
-pub fn rewritten(line: &str) -> String {
+pub fn replace_line_text(line: &str) -> String {
     format!("{CLEAR}\x1b[?7l{line}\x1b[?7h")
 }
 
@@ -81,7 +81,7 @@ impl LiveLine {
     pub fn update(&mut self, out: &mut impl Write, numbers: &LiveNumbers) -> io::Result<()> {
         match self.mode {
             LiveMode::Rewrite(colour) => {
-                out.write_all(rewritten(&line(numbers, colour)).as_bytes())?;
+                out.write_all(replace_line_text(&line(numbers, colour)).as_bytes())?;
             }
             LiveMode::Lines => {
                 let earlier = self.shown.as_ref();

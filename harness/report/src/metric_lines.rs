@@ -29,7 +29,7 @@ pub(crate) fn write(metrics: &Metrics, recovery: &Recovery, line: &mut impl FnMu
 fn availability(metrics: &Metrics) -> String {
     let share = |operations| {
         let row = metrics.row(&Scope::new(Phase::All, operations))?;
-        Some(format!("{} of {}", words::share(row.served, row.due), row.scope.operations))
+        Some(format!("{} of {}", words::format_percent(row.served, row.due), row.scope.operations))
     };
     let shares =
         Vec::from_iter([Operations::Reads, Operations::Writes].into_iter().filter_map(share));
@@ -37,7 +37,7 @@ fn availability(metrics: &Metrics) -> String {
         return "no operation was scheduled".to_owned();
     }
     let outage = metrics.write_outage.map(|outage| format!("; longest write outage {outage}"));
-    format!("{} succeeded{}", words::list(&shares), outage.unwrap_or_default())
+    format!("{} succeeded{}", words::join_with_and(&shares), outage.unwrap_or_default())
 }
 
 /// None for a run that had no fault to recover from, and that served to its end.
@@ -52,7 +52,7 @@ fn recovery_text(metrics: &Metrics, recovery: &Recovery) -> Option<String> {
         {
             return None;
         }
-        _ => shown::line(&recovery.summary),
+        _ => shown::shortened_line(&recovery.summary),
     };
     Some(text + &failover.unwrap_or_default())
 }
@@ -67,7 +67,7 @@ fn latency(row: &Row) -> String {
     format!(
         "{} for successful operations; {} failed or timed out",
         Vec::from_iter(shown.into_iter().filter_map(text)).join(", "),
-        words::share(row.due - row.served, row.due)
+        words::format_percent(row.due - row.served, row.due)
     )
 }
 
@@ -93,7 +93,7 @@ fn histogram(metrics: &Metrics, whole: &Row) -> Vec<String> {
         for (line, count) in lines[1..].iter_mut().zip(counts) {
             // Rounding up keeps a single outlier visible.
             let bar = "#".repeat((count * BAR as u64).div_ceil(row.due.max(1)) as usize);
-            *line += &format!("{:>6} {bar:<BAR$}  ", words::share(count, row.due));
+            *line += &format!("{:>6} {bar:<BAR$}  ", words::format_percent(count, row.due));
         }
     }
     lines.iter().map(|line| line.trim_end().to_owned()).collect()

@@ -153,7 +153,7 @@ pub fn arrival_times(folder: &Path, node: NodeId) -> impl Fn(u64) -> Option<u64>
 }
 
 /// Counts the lines in the logs of a run.
-pub(crate) fn counts(folder: &Path) -> LogCounts {
+pub(crate) fn count_log_lines(folder: &Path) -> LogCounts {
     let mut counts = LogCounts::default();
     for (_, log) in with_nodes(&crate::files::node_logs(folder)) {
         for line in log_lines::all(&folder.join(log)) {
@@ -175,7 +175,7 @@ fn with_nodes(files: &[String]) -> impl Iterator<Item = (NodeId, &String)> {
 /// Reads the arrival times of the logs. There are none for runs of earlier releases, whose lines have only their own
 /// times.
 fn arrivals(folder: &Path) -> Vec<Arrival> {
-    crate::recorded_run::lines(&folder.join(ARRIVALS)).unwrap_or_default()
+    crate::recorded_run::read_json_lines(&folder.join(ARRIVALS)).unwrap_or_default()
 }
 
 /// The wanted lines of a log that were written since the run began.

@@ -84,7 +84,9 @@ fn value_text(value: &Value) -> String {
 }
 
 /// The operations that metrics count. The waits for assertions beside a singleton driver are Breakwater's own.
-pub(crate) fn measured(mut operations: Vec<TimedOperation<'_>>) -> Vec<TimedOperation<'_>> {
+pub(crate) fn measured_operations(
+    mut operations: Vec<TimedOperation<'_>>,
+) -> Vec<TimedOperation<'_>> {
     if operations.iter().any(|operation| operation.invocation.f == SINGLETON) {
         operations.retain(|operation| operation.invocation.f != ASSERT);
     }
@@ -92,7 +94,7 @@ pub(crate) fn measured(mut operations: Vec<TimedOperation<'_>>) -> Vec<TimedOper
 }
 
 /// All operations of clients, by invocation. Completions without an invocation are ignored.
-pub fn pair(events: &[Event]) -> Vec<TimedOperation<'_>> {
+pub fn pair_events(events: &[Event]) -> Vec<TimedOperation<'_>> {
     let mut operations: Vec<TimedOperation<'_>> = Vec::with_capacity(events.len() / 2);
     let mut open: HashMap<u64, usize> = HashMap::new();
     for event in events {

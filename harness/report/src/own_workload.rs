@@ -21,7 +21,7 @@ pub(crate) struct RecordedWorkload {
 }
 
 /// Writes the record into the folder of a run, unless the workload is built in.
-pub fn keep(folder: &Path, workload: &Workload) -> Result<(), WriteError> {
+pub fn write_record(folder: &Path, workload: &Workload) -> Result<(), WriteError> {
     if workload.is_built_in() {
         return Ok(());
     }

@@ -107,7 +107,7 @@ impl RecordedRun {
         // Older runs have no such file.
         let path = folder.join("roles.jsonl");
         if path.exists() {
-            facts.roles = lines(&path)?;
+            facts.roles = read_json_lines(&path)?;
         }
         let faults = faults(folder)?;
         Ok(RecordedRun { info, events, truncated, facts, faults })
@@ -154,7 +154,7 @@ pub fn workload(folder: &Path, info: &RunInfo) -> Result<&'static Workload, Read
 }
 
 /// Like `workload`, for one workload of a combined run.
-pub fn part(folder: &Path, name: &str) -> Result<&'static Workload, ReadRunError> {
+pub fn read_part_workload(folder: &Path, name: &str) -> Result<&'static Workload, ReadRunError> {
     find_workload(folder, name, &crate::combined::folder_of(folder, name))
 }
 
@@ -171,7 +171,7 @@ fn find_workload(run: &Path, name: &str, kept: &Path) -> Result<&'static Workloa
 /// The faults, each with its latest record.
 pub fn faults(folder: &Path) -> Result<Vec<FaultRecord>, ReadRunError> {
     let mut faults = Vec::new();
-    for record in lines(&folder.join("schedule.jsonl"))? {
+    for record in read_json_lines(&folder.join("schedule.jsonl"))? {
         replace_or_push(&mut faults, record);
     }
     Ok(faults)
@@ -179,7 +179,7 @@ pub fn faults(folder: &Path) -> Result<Vec<FaultRecord>, ReadRunError> {
 
 /// Reads one value from each line. Only the last line may be incomplete, after the harness was
 /// killed.
-pub fn lines<T: DeserializeOwned>(path: &Path) -> Result<Vec<T>, ReadRunError> {
+pub fn read_json_lines<T: DeserializeOwned>(path: &Path) -> Result<Vec<T>, ReadRunError> {
     let bytes = std::fs::read(path)
         .map_err(|source| ReadRunError::Open { path: path.to_owned(), source })?;
     let text = String::from_utf8_lossy(&bytes);
@@ -216,10 +216,10 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("x.jsonl");
         std::fs::write(&path, "1\n2\n3").unwrap();
-        assert_eq!(lines::<u64>(&path).unwrap(), [1, 2, 3]);
+        assert_eq!(read_json_lines::<u64>(&path).unwrap(), [1, 2, 3]);
         std::fs::write(&path, "1\n{").unwrap();
-        assert_eq!(lines::<u64>(&path).unwrap(), [1]);
+        assert_eq!(read_json_lines::<u64>(&path).unwrap(), [1]);
         std::fs::write(&path, "{\n1\n").unwrap();
-        assert!(matches!(lines::<u64>(&path), Err(ReadRunError::Line { line: 1, .. })));
+        assert!(matches!(read_json_lines::<u64>(&path), Err(ReadRunError::Line { line: 1, .. })));
     }
 }

@@ -57,7 +57,7 @@ pub(crate) fn judge(
             let summary = format!(
                 "the recovery from `{}`, healed at {}, took {late} (limit {limit_text})",
                 fault.description,
-                words::moment(fault.end)
+                words::format_time(fault.end)
             );
             return result(RecoveryOutcome::NotRecovered, summary);
         }
@@ -98,7 +98,7 @@ pub(crate) fn excuse_starved(
     {
         return None;
     }
-    let reason = Some(load.starvation()?);
+    let reason = Some(load.starvation_warning()?);
     recovery.outcome = RecoveryOutcome::NotMeasured;
     let seen = std::mem::replace(
         &mut recovery.summary,
@@ -126,9 +126,13 @@ fn served_since(time: u64, operations: &[TimedOperation<'_>]) -> String {
              workload"
                 .to_owned()
         }
-        (false, true) => format!("since then {} succeeded", words::list(&counts)),
+        (false, true) => format!("since then {} succeeded", words::join_with_and(&counts)),
         (false, false) => {
-            format!("since then {} succeeded, on {}", words::list(&counts), words::list(&nodes))
+            format!(
+                "since then {} succeeded, on {}",
+                words::join_with_and(&counts),
+                words::join_with_and(&nodes)
+            )
         }
     }
 }

@@ -113,7 +113,7 @@ impl RunInfo {
     }
 
     /// The nodes of each service, such as `db: n1, n2; proxy: n3`; none if all nodes are alike.
-    pub fn services(&self) -> Option<&str> {
+    pub fn services_text(&self) -> Option<&str> {
         self.options[ADAPTER_FILE][SERVICES].as_str()
     }
 
@@ -183,8 +183,8 @@ pub struct RoleSample {
 
 /// The times at which another node was first seen to lead. A system in which several nodes lead from
 /// the start has no elections.
-pub fn elections(roles: &[RoleSample]) -> Vec<u64> {
-    let first_claim = roles.iter().find(|sample| sample.nodes.values().any(NodeRole::leads));
+pub fn election_times(roles: &[RoleSample]) -> Vec<u64> {
+    let first_claim = roles.iter().find(|sample| sample.nodes.values().any(NodeRole::is_leader));
     if first_claim.and_then(leader_of).is_none() {
         return Vec::new();
     }
@@ -208,7 +208,7 @@ pub struct NodeRole {
 
 impl NodeRole {
     /// Whether the node believes that it leads. Some systems call their leader the primary.
-    pub fn leads(&self) -> bool {
+    pub fn is_leader(&self) -> bool {
         matches!(self.role.as_str(), "leader" | "primary")
     }
 }
@@ -257,7 +257,7 @@ mod tests {
                 |role: &&str| NodeRole { role: (*role).to_owned(), term: 0, committed: None };
             RoleSample { time, nodes: (1..).map(NodeId).zip(roles.iter().map(role)).collect() }
         };
-        elections(&Vec::from_iter((0..).zip(samples).map(sample)))
+        election_times(&Vec::from_iter((0..).zip(samples).map(sample)))
     }
 
     #[test]

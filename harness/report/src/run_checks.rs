@@ -27,7 +27,7 @@ pub(crate) fn requested_kinds(run: &RunInfo) -> Vec<&str> {
 }
 
 /// The check `complete`: unknown if the user stopped the run, or if it ended at a crash.
-pub(crate) fn complete(run: &RunInfo, facts: &RunFacts) -> Check {
+pub(crate) fn check_complete(run: &RunInfo, facts: &RunFacts) -> Check {
     let length = words::duration(facts.end.saturating_sub(facts.workload_start));
     let (verdict, summary) = match &facts.proved {
         _ if facts.interrupted => {
@@ -43,7 +43,11 @@ pub(crate) fn complete(run: &RunInfo, facts: &RunFacts) -> Check {
 
 /// The check `faults`: unknown if the effect of a requested kind was never confirmed, or the event of
 /// a step never came.
-pub(crate) fn faults(run: &RunInfo, counts: &[FaultCounts], records: &[FaultRecord]) -> Check {
+pub(crate) fn check_faults(
+    run: &RunInfo,
+    counts: &[FaultCounts],
+    records: &[FaultRecord],
+) -> Check {
     let requested = requested_kinds(run);
     if requested.is_empty() {
         return check("faults", Verdict::Valid, "no faults were requested".to_owned(), None);
@@ -149,7 +153,7 @@ fn misses_text(misses: &[Miss<'_>]) -> String {
             .collect();
         names.dedup();
         let reason = miss.reason.map(|reason| format!(": {reason}")).unwrap_or_default();
-        let sentence = format!("{} {}{reason}", words::list(&names), miss.outcome);
+        let sentence = format!("{} {}{reason}", words::join_with_and(&names), miss.outcome);
         if !sentences.contains(&sentence) {
             sentences.push(sentence);
         }
@@ -185,9 +189,9 @@ pub(crate) fn exercised_under_fault(
     let (ran, succeeded) = met(&windows, operations);
     let summary = format!(
         "{} ran while a fault was active, {} of them succeeded before it was healed ({} active for {})",
-        words::counted(ran, "operation"),
+        words::format_count(ran, "operation"),
         words::count(succeeded),
-        words::counted(windows.len() as u64, "fault"),
+        words::format_count(windows.len() as u64, "fault"),
         words::duration(union_length(&windows))
     );
     if gaps.is_empty() {
@@ -241,7 +245,7 @@ fn union_length(windows: &[&FaultWindow]) -> u64 {
 
 /// The check `crash`: invalid if a node exited by itself, or logged a panic or a fatal line, or a child
 /// process crashed.
-pub(crate) fn crash(facts: &RunFacts, logs: Option<LogCounts>) -> Check {
+pub(crate) fn check_crash(facts: &RunFacts, logs: Option<LogCounts>) -> Check {
     match facts.node_findings.as_slice() {
         [] if facts.final_heal.is_none() && facts.interrupted => {
             let reason = "the run ended before the nodes were examined".to_owned();
@@ -251,9 +255,9 @@ pub(crate) fn crash(facts: &RunFacts, logs: Option<LogCounts>) -> Check {
             let mut summary =
                 "no node ended by itself, or logged an unexpected panic or fatal line".to_owned();
             if let Some(LogCounts { lines, errors }) = logs {
-                summary += &format!(" ({} read)", words::counted(lines, "line"));
+                summary += &format!(" ({} read)", words::format_count(lines, "line"));
                 if errors > 0 {
-                    let count = words::counted(errors, "logged error");
+                    let count = words::format_count(errors, "logged error");
                     summary += &format!("; not counted as violations: {count}");
                 }
             }
@@ -263,7 +267,10 @@ pub(crate) fn crash(facts: &RunFacts, logs: Option<LogCounts>) -> Check {
         [first, rest @ ..] => check(
             "crash",
             Verdict::Invalid,
-            format!("{first} (and {})", words::counted(rest.len() as u64, "more crash report")),
+            format!(
+                "{first} (and {})",
+                words::format_count(rest.len() as u64, "more crash report")
+            ),
             Some(facts.node_findings.join("; ")),
         ),
     }

@@ -24,7 +24,7 @@ pub(crate) fn anomalies(check: &Check) -> impl Iterator<Item = &Anomaly> {
 }
 
 /// A text with shortened values, on one line.
-pub fn line(text: &str) -> String {
+pub fn shortened_line(text: &str) -> String {
     one_line(&shortened(text))
 }
 
@@ -83,7 +83,7 @@ pub fn shorten(check: &mut Check) {
 /// A check for a terminal or a page: each text is a [`line()`], and long keys are shortened.
 pub fn check(check: &Check) -> Check {
     let mut check = check.clone();
-    change_texts(&mut check, line);
+    change_texts(&mut check, shortened_line);
     let keys = check.counterexamples.iter_mut().map(|counterexample| &mut counterexample.key);
     let keys = keys.chain(check.anomalies.iter_mut().map(|anomaly| &mut anomaly.key)).flatten();
     for value in keys.chain(check.measurements.iter_mut().map(|measurement| &mut measurement.value))
@@ -129,9 +129,9 @@ mod tests {
         let value = |middle: &str| format!("\"{0}{middle}{0}\"", "é \\\" ".repeat(1_000));
         let one = value("1");
         let other = value("2");
-        let text = line(&format!("A wrote {one}, but B read {other} (then {one})."));
-        let one = line(&one);
-        let other = line(&other);
+        let text = shortened_line(&format!("A wrote {one}, but B read {other} (then {one})."));
+        let one = shortened_line(&one);
+        let other = shortened_line(&other);
         assert_eq!(text, format!("A wrote {one}, but B read {other} (then {one})."));
         assert!(one != other && one.contains("…(10,003 characters, "), "{one}");
         assert!(one.chars().count() < VALUE_MAX);
@@ -140,7 +140,7 @@ mod tests {
     #[test]
     fn short_values_stay_and_many_words_are_cut() {
         let text = r#"A wrote "a b" and {"k":[1,2]}; 5" is (not) long."#;
-        assert_eq!(line(text), text);
-        assert!(line(&"word ".repeat(10_000)).len() < TEXT_MAX);
+        assert_eq!(shortened_line(text), text);
+        assert!(shortened_line(&"word ".repeat(10_000)).len() < TEXT_MAX);
     }
 }

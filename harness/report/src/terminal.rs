@@ -135,7 +135,7 @@ fn render(
     }
     for (position, check) in results.waived.iter().enumerate() {
         let why = check.reason.as_deref().unwrap_or_default();
-        let text = format!("{}: {} ({why})", check.name, shown::line(&check.summary));
+        let text = format!("{}: {} ({why})", check.name, shown::shortened_line(&check.summary));
         line(if position == 0 { "untested" } else { "" }, one_line(&text));
     }
     if let Some(warning) = warning {
@@ -143,11 +143,11 @@ fn render(
     }
     line("faults", one_line(&faults_text(run, results, metrics)));
     if let Some(model) = disk_losses::needed_model(results, faults) {
-        line("disks", shown::line(&format!("the finding {model}")));
+        line("disks", shown::shortened_line(&format!("the finding {model}")));
     }
     match metrics {
         Some(metrics) => metric_lines::write(metrics, &results.recovery, &mut line),
-        None => line("recovery", shown::line(&results.recovery.summary)),
+        None => line("recovery", shown::shortened_line(&results.recovery.summary)),
     }
     for (position, sentence) in run.about_world().into_iter().enumerate() {
         line(if position == 0 { "world" } else { "" }, one_line(sentence));
@@ -173,7 +173,7 @@ pub fn verdict_word(verdict: Verdict) -> &'static str {
 
 /// The result of a run in a few words. Only exit code 0 is `Valid`.
 pub(crate) fn headline(results: &Results) -> String {
-    words::sentence(results.exit().word())
+    words::capitalise(results.exit().label())
 }
 
 fn verdict_text(results: &Results, colour: Colour) -> String {
@@ -191,14 +191,14 @@ pub fn check_text(check: &Check, colour: Colour) -> String {
     let word = verdict_word(check.verdict);
     let padding = " ".repeat(7 - word.len());
     let reason = match (check.verdict, check.reason.as_deref()) {
-        (Verdict::Unknown, Some(reason)) => format!(" ({})", shown::line(reason)),
+        (Verdict::Unknown, Some(reason)) => format!(" ({})", shown::shortened_line(reason)),
         _ => String::new(),
     };
     format!(
         "{}{padding}  {}: {}{reason}",
         colour.verdict(check.verdict, word),
         check.name,
-        shown::line(&check.summary)
+        shown::shortened_line(&check.summary)
     )
 }
 
@@ -222,16 +222,17 @@ fn faults_text(run: &RunInfo, results: &Results, metrics: Option<&Metrics>) -> S
     let end = metrics.map_or(results.facts.end, |metrics| metrics.load_end);
     let mut parts = vec![format!(
         "{} on {} in {}",
-        conclusion::faults(results),
-        words::counted(run.nodes, "node"),
+        conclusion::describe_faults(results),
+        words::format_count(run.nodes, "node"),
         words::duration(end.saturating_sub(results.facts.workload_start))
     )];
-    parts.extend(metrics.and_then(conclusion::changes));
+    parts.extend(metrics.and_then(conclusion::describe_leader_changes));
     for (outcome, text) in
         [(FaultOutcome::Skipped, "skipped"), (FaultOutcome::Indeterminate, "not confirmed")]
     {
         let count = results.fault_count(outcome);
-        parts.extend((count > 0).then(|| format!("{} {text}", words::counted(count, "fault"))));
+        parts
+            .extend((count > 0).then(|| format!("{} {text}", words::format_count(count, "fault"))));
     }
     parts.join("; ")
 }
@@ -264,9 +265,9 @@ fn anomaly_lines(check: &Check, anomaly: &Anomaly, colour: Colour) -> Vec<String
 }
 
 /// The end of an operation of a counterexample. Only one that succeeded has a time.
-pub(crate) fn end_of(operation: &CounterexampleOperation) -> String {
+pub(crate) fn describe_end(operation: &CounterexampleOperation) -> String {
     match (operation.complete_time, operation.outcome) {
-        (Some(time), _) => words::moment(time),
+        (Some(time), _) => words::format_time(time),
         (None, workloads::history::EventKind::Fail) => "its failure".to_owned(),
         (None, _) => "an unknown time".to_owned(),
     }
@@ -274,11 +275,11 @@ pub(crate) fn end_of(operation: &CounterexampleOperation) -> String {
 
 /// One indented line about an operation of a counterexample.
 pub fn operation_line(operation: &CounterexampleOperation) -> String {
-    let end = end_of(operation);
+    let end = describe_end(operation);
     let node = operation.node.as_deref().map_or(String::new(), |node| format!(" on {node}"));
     // In a history without times, every time is 0.
     let when = match operation.times().any(|time| time > 0) {
-        true => format!("{} to {end}", words::moment(operation.invoke_time)),
+        true => format!("{} to {end}", words::format_time(operation.invoke_time)),
         false => format!("invoked at event {}", operation.invoke_index),
     };
     format!(
@@ -297,8 +298,12 @@ mod tests {
     fn check(checks: Vec<Check>, facts: &RunFacts, expect: Expect) {
         let run = fixtures::run(&["partition"]);
         let faults = [fixtures::fault("partition", FaultOutcome::Installed)];
-        let events = fixtures::steady();
-        let judged = analysis::judge(None, Recording::new(&run, facts, &events, &faults), checks);
+        let events = fixtures::steady_read_events();
+        let judged = analysis::analyze_with_metrics(
+            None,
+            Recording::new(&run, facts, &events, &faults),
+            checks,
+        );
         expect.assert_eq(&summary_of(&judged, "results/latest/report.html", Colour::Never));
     }
 
@@ -374,7 +379,14 @@ mod tests {
     fn only_exit_code_0_is_called_valid() {
         let results = |facts: RunFacts| {
             let checks = vec![fixtures::valid_check()];
-            analysis::analyze(None, &fixtures::run(&[]), &facts, &fixtures::steady(), &[], checks)
+            analysis::analyze(
+                None,
+                &fixtures::run(&[]),
+                &facts,
+                &fixtures::steady_read_events(),
+                &[],
+                checks,
+            )
         };
         let text = |results: &Results| verdict_text(results, Colour::Never);
         let down = results(RunFacts { recovery: None, ..fixtures::facts() });
@@ -398,7 +410,8 @@ mod tests {
         let checks = vec![invalid, Check { reason: Some(text.to_owned()), ..unknown }];
         let run = fixtures::run(&[]);
         let facts = RunFacts { harness_failures: vec![text.to_owned()], ..fixtures::facts() };
-        let results = analysis::analyze(None, &run, &facts, &fixtures::steady(), &[], checks);
+        let results =
+            analysis::analyze(None, &run, &facts, &fixtures::steady_read_events(), &[], checks);
         let summary = summary(&run, &facts, &results, "report.html", Colour::Never);
         assert_eq!(summary.matches("\nverdict").count(), 1, "{summary}");
         assert_eq!(summary.matches(r"refused\u001b[2J\nverdict").count(), 4, "{summary}");

@@ -111,7 +111,7 @@ impl Row {
     pub fn line(&self, callers: usize) -> String {
         let called = if self.kind == RowKind::Call { "calls " } else { "" };
         let mut line =
-            format!("{}  n{}  {called}{}", words::moment(self.time), self.node, self.text);
+            format!("{}  n{}  {called}{}", words::format_time(self.time), self.node, self.text);
         if callers > 0 && !self.stack.is_empty() {
             line += &format!(", in {}", self.stack[..callers.min(self.stack.len())].join(" < "));
         }

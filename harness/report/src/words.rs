@@ -4,15 +4,15 @@
 use workloads::moments;
 pub use workloads::moments::duration;
 
-pub use workloads::plural::{count, counted};
+pub use workloads::plural::{count, format_count};
 
 /// A time of the run: seconds with milliseconds, such as `12.034 s`.
-pub fn moment(ns: u64) -> String {
+pub fn format_time(ns: u64) -> String {
     moments::text(ns, 3)
 }
 
 /// `part` of `whole` as `99.2 %`; never rounds up to 100 or down to 0.
-pub fn share(part: u64, whole: u64) -> String {
+pub fn format_percent(part: u64, whole: u64) -> String {
     if whole == 0 {
         return "none".to_owned();
     }
@@ -24,7 +24,7 @@ pub fn share(part: u64, whole: u64) -> String {
 }
 
 /// Such as `512 B` or `1.5 MiB`.
-pub fn size(bytes: f64) -> String {
+pub fn format_bytes(bytes: f64) -> String {
     let unit = [(30, "GiB"), (20, "MiB"), (10, "KiB")]
         .into_iter()
         .map(|(bits, name)| (bytes / f64::from(1 << bits), name));
@@ -36,7 +36,7 @@ pub fn size(bytes: f64) -> String {
 }
 
 /// `a`, `a and b`, `a, b and c`.
-pub fn list<S: AsRef<str>>(items: &[S]) -> String {
+pub fn join_with_and<S: AsRef<str>>(items: &[S]) -> String {
     match items {
         [] => String::new(),
         [only] => only.as_ref().to_owned(),
@@ -56,7 +56,7 @@ pub fn shorten(text: &str, limit: usize) -> String {
 }
 
 /// Capitalises the first letter of a sentence; names such as `n1` stay as they are.
-pub fn sentence(text: &str) -> String {
+pub fn capitalise(text: &str) -> String {
     let first_word = text.split([' ', ':', ',']).next().unwrap_or(text);
     if !first_word.chars().all(char::is_alphabetic) {
         return text.to_owned();
@@ -74,16 +74,16 @@ mod tests {
 
     #[test]
     fn a_sentence_begins_in_upper_case_but_names_do_not_change() {
-        assert_eq!(sentence("kill: 2 installed"), "Kill: 2 installed");
-        assert_eq!(sentence("n1 was not seen to stop"), "n1 was not seen to stop");
-        assert_eq!(sentence(""), "");
+        assert_eq!(capitalise("kill: 2 installed"), "Kill: 2 installed");
+        assert_eq!(capitalise("n1 was not seen to stop"), "n1 was not seen to stop");
+        assert_eq!(capitalise(""), "");
     }
 
     #[test]
     fn a_share_is_never_rounded_to_all_or_nothing() {
-        assert_eq!(share(99_999, 100_000), "99.9 %");
-        assert_eq!(share(1, 100_000), "0.1 %");
-        assert_eq!(share(5, 5), "100 %");
-        assert_eq!(share(0, 5), "0 %");
+        assert_eq!(format_percent(99_999, 100_000), "99.9 %");
+        assert_eq!(format_percent(1, 100_000), "0.1 %");
+        assert_eq!(format_percent(5, 5), "100 %");
+        assert_eq!(format_percent(0, 5), "0 %");
     }
 }

@@ -57,7 +57,7 @@ pub fn cap_files_in_world(files: u64) -> io::Result<()> {
 }
 
 /// Gives a program of a simulation the limits that every simulation has, after [`raise`].
-pub fn fix() -> io::Result<()> {
+pub fn pin_for_simulation() -> io::Result<()> {
     // With equal limits a program has nothing to raise, so it makes the same calls under a lower hard limit.
     let files = files_in_world()?;
     setrlimit(Resource::RLIMIT_NOFILE, files, files)?;

@@ -136,7 +136,7 @@ pub fn scenario(path: &Path) -> Option<&'static str> {
 
 /// The path of an adapter file. The built-in example is first written to a folder in `results`,
 /// because its programs must be files.
-pub fn adapter(path: &Path, results: &Path) -> io::Result<PathBuf> {
+pub fn resolve_adapter_path(path: &Path, results: &Path) -> io::Result<PathBuf> {
     if path.exists() || !EXAMPLE.iter().any(|known| path == Path::new(known)) {
         return Ok(path.to_owned());
     }
@@ -175,7 +175,7 @@ mod tests {
     fn the_example_is_written_where_it_can_be_run_and_other_paths_stay() {
         let results = tempfile::tempdir().unwrap();
         for known in EXAMPLE {
-            let path = adapter(Path::new(known), results.path()).unwrap();
+            let path = resolve_adapter_path(Path::new(known), results.path()).unwrap();
             assert!(path.with_file_name("client.py").is_file());
             // Reading looks for the client's program, and this machine may have no Python.
             let text = std::fs::read_to_string(&path).unwrap().replace("python3", "sh");
@@ -184,6 +184,6 @@ mod tests {
             systems::Adapter::read(&copy).unwrap();
         }
         let other = Path::new("my/adapter.toml");
-        assert_eq!(adapter(other, results.path()).unwrap(), other);
+        assert_eq!(resolve_adapter_path(other, results.path()).unwrap(), other);
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::OnceLock;
 
-pub use check::usage::{BadUsage, bytes, duration, unknown};
+pub use check::usage::{BadUsage, bytes, duration, unknown_name_error};
 
 /// Checks the value of `--bug`.
 pub type BugCheck = fn(Option<&str>) -> Result<(), BadUsage>;
@@ -29,10 +29,10 @@ pub fn with_defaults<Options: clap::Args>(required: &[&str]) -> Options {
 
 /// Turns an error into a usage error with the same message, for a command all of whose errors are about its input.
 pub fn bad_usage(error: impl Into<anyhow::Error>) -> anyhow::Error {
-    BadUsage(platform::output::chain(error.into().as_ref())).into()
+    BadUsage(platform::output::format_error_chain(error.into().as_ref())).into()
 }
 
 /// Parses a time in a run. Reports show one as `3.204 s`.
-pub fn moment(text: &str) -> Result<std::time::Duration, String> {
+pub fn parse_run_time(text: &str) -> Result<std::time::Duration, String> {
     duration(&text.replace(' ', ""))
 }

@@ -68,7 +68,7 @@ pub fn with_line_ends_of(model: &str, new: String) -> String {
 
 /// `text` after the table that `find` selects has changed from `old` to `new`. Only the values that differ
 /// are rewritten. A comment whose value is gone moves to the top.
-pub fn updated(
+pub fn update_table(
     text: &str,
     find: impl FnOnce(&mut Item) -> Option<&mut Item>,
     [old, new]: [&impl Serialize; 2],
@@ -196,7 +196,7 @@ mod tests {
         let new = "a = 2\nb = ['x', 'z']\nc = ['z']\nd = { e = '#', f = 1 }";
         let [old, new] = [text, new].map(|it| it.parse::<toml::Table>().unwrap());
         assert_eq!(
-            updated(text, |root| Some(root), [&old, &new]).unwrap(),
+            update_table(text, |root| Some(root), [&old, &new]).unwrap(),
             "\u{feff}# gone\na = 2 # one\nb = [\n    'x', # ex\n    \"z\"\n]\nc = [\"z\"]\n\n\
              [d] # dee\ne  =  '#'\nf = 1\n"
         );

@@ -101,7 +101,7 @@ pub fn guarded(command: impl FnOnce() -> anyhow::Result<i32>) -> i32 {
 
 /// Prints an error, and returns the exit code that follows from its type.
 fn reported(error: &anyhow::Error) -> i32 {
-    output::note(&format!("error: {}", output::chain(error.as_ref())));
+    output::note(&format!("error: {}", output::format_error_chain(error.as_ref())));
     let is_refused =
         error.downcast_ref::<NoResultsError>().is_some_and(|run| run.exit == Exit::BadUsage);
     if error.is::<BadUsage>() || is_refused { Exit::BadUsage } else { Exit::HarnessFailure }.code()

@@ -8,7 +8,7 @@ use campaign::outcome::{RunFailure, RunId, RunOutcome, RunPurpose};
 use campaign::render::portable_command;
 use campaign::scheduling::{CONFIRMATIONS, KEPT_RUNS};
 use campaign::search::exploration::Exploration;
-use logs::pattern::pattern;
+use logs::pattern::strip_numbers;
 use planted_bugs::Bug;
 use platform::output;
 use replica_test::Found;
@@ -69,7 +69,8 @@ fn outcomes(
         outcome.portable_command =
             portable_command::with_file(&format!("explore{bug} --plan"), &found.plan_text());
         let purpose = RunPurpose::Repetition { of: outcome.id, stops_early: false };
-        repetitions.extend((0..CONFIRMATIONS).map(|_| new(purpose.clone(), found.repeats())));
+        repetitions
+            .extend((0..CONFIRMATIONS).map(|_| new(purpose.clone(), found.is_reproducible())));
     }
     if count <= KEPT_RUNS as u64 {
         // A full disk must not hide the violation.
@@ -89,10 +90,10 @@ fn outcomes(
 fn violation_kind(violation: &replica_test::Violation) -> String {
     match violation {
         replica_test::Violation::Crash { .. } | replica_test::Violation::Recovery { .. } => {
-            pattern(&violation.to_string())
+            strip_numbers(&violation.to_string())
         }
         replica_test::Violation::Liveness { summary } => {
-            pattern(&format!("liveness: {}", summary.split(':').next().unwrap_or_default()))
+            strip_numbers(&format!("liveness: {}", summary.split(':').next().unwrap_or_default()))
         }
         other => other.check().to_owned(),
     }

@@ -160,13 +160,13 @@ impl Access {
 
     /// The name under which the run keeps its data, such as `breakwater_20261224t101344z_7`; none in
     /// a cluster of the harness.
-    pub(crate) fn space(&self) -> Option<&str> {
+    pub(crate) fn namespace(&self) -> Option<&str> {
         self.space.as_deref()
     }
 
-    /// The beginning of all names: [`Self::space`] and the separator, or nothing.
+    /// The beginning of all names: [`Self::namespace`] and the separator, or nothing.
     pub(crate) fn prefix(&self, separator: char) -> String {
-        self.space().map_or(String::new(), |space| format!("{space}{separator}"))
+        self.namespace().map_or(String::new(), |space| format!("{space}{separator}"))
     }
 
     /// Encryption for gRPC.
@@ -183,11 +183,11 @@ impl Access {
     pub(crate) async fn connect(&self, address: SocketAddr) -> io::Result<Stream> {
         let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
-        self.secure(stream, address).await
+        self.encrypt_if_configured(stream, address).await
     }
 
     /// Encrypts a connection if that is asked for. For protocols that begin without encryption.
-    pub(crate) async fn secure(
+    pub(crate) async fn encrypt_if_configured(
         &self,
         stream: TcpStream,
         address: SocketAddr,

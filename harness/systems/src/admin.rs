@@ -26,7 +26,7 @@ pub enum MemberRole {
 
 impl MemberRole {
     /// Whether the member votes, both now and after a change in progress.
-    pub fn votes(self) -> bool {
+    pub fn is_voter(self) -> bool {
         matches!(self, MemberRole::Leader | MemberRole::Voter)
     }
 }

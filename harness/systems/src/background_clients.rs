@@ -35,7 +35,7 @@ impl BackgroundClients {
     }
 
     /// Stops all clients. Returns the violations that they saw.
-    pub async fn leave(mut self) -> Vec<String> {
+    pub async fn stop(mut self) -> Vec<String> {
         self.tasks.shutdown().await;
         std::mem::take(&mut *self.findings.0.lock().unwrap_or_else(PoisonError::into_inner))
     }

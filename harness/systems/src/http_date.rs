@@ -24,7 +24,7 @@ pub(super) async fn wall_clock(address: SocketAddr, path: &str) -> Option<ClockR
 
 /// The reading of a clock that was somewhere in the second that begins at `second`.
 fn reading(asked: i64, answered: i64, second: i64) -> ClockReading {
-    let middle = ClockReading::between(asked, answered, second + HALF_SECOND);
+    let middle = ClockReading::from_round_trip(asked, answered, second + HALF_SECOND);
     ClockReading { uncertainty: middle.uncertainty + HALF_SECOND, ..middle }
 }
 

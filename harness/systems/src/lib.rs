@@ -311,7 +311,7 @@ impl Completion {
     /// Like `fail`, for a correct refusal, such as a `cas` that found another value. Such an operation counts as served
     /// in latency and availability.
     pub fn answered_no(invocation: &Invocation, reason: impl ToString) -> Completion {
-        Completion::fail(invocation, record::refusal::marked(&reason.to_string()))
+        Completion::fail(invocation, record::refusal::mark_as_refusal(&reason.to_string()))
     }
 
     /// The operation may have taken effect, or may still.
@@ -357,7 +357,7 @@ pub struct ClockReading {
 impl ClockReading {
     /// A node's clock showed `shows` at some moment between `asked` and `answered` on the harness's
     /// clock.
-    pub fn between(asked: i64, answered: i64, shows: i64) -> ClockReading {
+    pub fn from_round_trip(asked: i64, answered: i64, shows: i64) -> ClockReading {
         let half = (answered - asked) / 2;
         let at = asked + half;
         ClockReading { at, ahead: shows - at, uncertainty: half + 1 }

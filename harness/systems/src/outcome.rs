@@ -47,7 +47,7 @@ impl Failure {
     /// The system served the operation with a correct "no", such as the abort of a conflicting
     /// transaction.
     pub(crate) fn answered_no(reason: impl ToString) -> Failure {
-        Failure::without_effect(record::refusal::marked(&reason.to_string()))
+        Failure::without_effect(record::refusal::mark_as_refusal(&reason.to_string()))
     }
 
     /// The operation may have taken effect, or may do so later.

@@ -62,7 +62,7 @@ static ADDED: OnceLock<Vec<Protocol>> = OnceLock::new();
 
 /// Adds protocols for the rest of this process. Only the first call has an effect, and a built-in
 /// name takes precedence.
-pub fn extend(protocols: Vec<Protocol>) {
+pub fn register_protocols(protocols: Vec<Protocol>) {
     ADDED.get_or_init(|| protocols);
 }
 

@@ -54,7 +54,7 @@ pub(crate) fn with_defaults(name: &str) -> Box<dyn System> {
 fn check(name: &str, settings: &Settings, nodes: u16) -> Result<(), String> {
     let adapter_file = built_in(name);
     let version = adapter_file.version().unwrap_or_default();
-    let refusal = adapter_file.refusal(settings, nodes, &version);
+    let refusal = adapter_file.refusal_reason(settings, nodes, &version);
     refusal.map_err(|mistake| mistake.to_string())?.map_or(Ok(()), Err)
 }
 
@@ -94,7 +94,7 @@ mod tests {
         let is_refused = |name: &str, settings: &str, nodes: u16, version: &str| {
             let adapter_file = built_in(name);
             let settings = Settings::parse(settings, adapter_file.settings()).unwrap();
-            adapter_file.refusal(&settings, nodes, version).unwrap().is_some()
+            adapter_file.refusal_reason(&settings, nodes, version).unwrap().is_some()
         };
         for (name, settings, refused, accepted) in [
             ("nats", "sync=always", "2.9.10", "2.10.27"),

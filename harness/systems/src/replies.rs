@@ -89,15 +89,15 @@ struct Row {
 
 fn played() -> Vec<MockServer> {
     vec![
-        crate::etcd::replies::played(),
-        crate::redis::replies::played(),
-        crate::nats::replies::played(),
-        crate::rabbitmq::replies::played(),
-        crate::zookeeper::replies::played(),
-        crate::galera::replies::played(),
-        crate::consul::replies::played(),
+        crate::etcd::replies::mock_server(),
+        crate::redis::replies::mock_server(),
+        crate::nats::replies::mock_server(),
+        crate::rabbitmq::replies::mock_server(),
+        crate::zookeeper::replies::mock_server(),
+        crate::galera::replies::mock_server(),
+        crate::consul::replies::mock_server(),
         #[cfg(feature = "postgres")]
-        crate::postgres::replies::played(),
+        crate::postgres::replies::mock_server(),
     ]
 }
 

@@ -9,7 +9,7 @@ use rand_chacha::ChaCha8Rng;
 
 /// The seed of the stream with this name. The streams are independent: drawing more numbers from
 /// one does not change another.
-pub fn stream(seed: u64, name: &str) -> u64 {
+pub fn stream_seed(seed: u64, name: &str) -> u64 {
     let part = |seed: u64, part: &[u8]| {
         let mut material = [0_u8; 32];
         material[..8].copy_from_slice(&seed.to_le_bytes());
@@ -28,11 +28,11 @@ mod tests {
 
     #[test]
     fn streams_differ_by_seed_and_by_name() {
-        assert_eq!(stream(1, "plan"), stream(1, "plan"));
-        assert_ne!(stream(1, "plan"), stream(2, "plan"));
-        assert_ne!(stream(1, "plan"), stream(1, "nemesis"));
+        assert_eq!(stream_seed(1, "plan"), stream_seed(1, "plan"));
+        assert_ne!(stream_seed(1, "plan"), stream_seed(2, "plan"));
+        assert_ne!(stream_seed(1, "plan"), stream_seed(1, "nemesis"));
         let long = "redis-sentinel-min-replicas";
-        assert_ne!(stream(1, &format!("{long} 0")), stream(1, &format!("{long} 1")));
-        assert_ne!(stream(1, &long[..24]), stream(1, long));
+        assert_ne!(stream_seed(1, &format!("{long} 0")), stream_seed(1, &format!("{long} 1")));
+        assert_ne!(stream_seed(1, &long[..24]), stream_seed(1, long));
     }
 }

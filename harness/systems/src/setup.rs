@@ -89,7 +89,7 @@ pub(crate) struct Starts(Mutex<BTreeMap<NodeId, u64>>);
 
 impl Starts {
     /// Counts a start. Returns the number of those before it.
-    pub(crate) fn count(&self, node: NodeId) -> u64 {
+    pub(crate) fn record_start(&self, node: NodeId) -> u64 {
         let mut all = self.0.lock();
         let starts = all.entry(node).or_default();
         *starts += 1;
@@ -224,8 +224,8 @@ impl Setup {
 
     /// Draws the setup of a run with this seed.
     pub fn from_seed(table: &[&'static Parameter], spec: &SetupSpec, seed: u64) -> Setup {
-        let own = seed::stream(seed, "setup");
-        Setup::draw(table, spec, |name| ChaCha8Rng::seed_from_u64(seed::stream(own, name)))
+        let own = seed::stream_seed(seed, "setup");
+        Setup::draw(table, spec, |name| ChaCha8Rng::seed_from_u64(seed::stream_seed(own, name)))
     }
 
     /// The value of a parameter that all nodes share.
@@ -241,7 +241,7 @@ impl Setup {
     }
 
     /// The least value of a parameter on any node; none if the table lacks it.
-    pub fn least(&self, parameter: &Parameter) -> Option<u64> {
+    pub fn min_value(&self, parameter: &Parameter) -> Option<u64> {
         let (_, values) = self.0.iter().find(|(other, _)| other.name == parameter.name)?;
         values.iter().copied().min()
     }

@@ -141,7 +141,7 @@ pub trait Nodes: Send + Sync {
         Box::pin(async move {
             let asked = real_time();
             let shows = self.status(address, STATUS_PATIENCE).await?.wall_clock?;
-            Some(ClockReading::between(asked, real_time(), shows))
+            Some(ClockReading::from_round_trip(asked, real_time(), shows))
         })
     }
 

@@ -16,12 +16,12 @@ pub(crate) const PAGES_MAX: usize = 32;
 pub(crate) const NOT_OPEN: Failure = Failure::Refused("the watch has ended");
 
 /// The bytes of a value: its JSON, but no bytes at all for the empty text.
-pub(crate) fn stored(value: &Value) -> Bytes {
+pub(crate) fn encode_value(value: &Value) -> Bytes {
     if value.as_str() == Some("") { Bytes::new() } else { value.to_string().into() }
 }
 
 /// A key as the history has it: without the prefix of the workload.
-pub(crate) fn key(stored: &[u8], prefix: &str) -> Value {
+pub(crate) fn decode_key(stored: &[u8], prefix: &str) -> Value {
     let key = String::from_utf8_lossy(stored);
     Value::from(key.strip_prefix(prefix).unwrap_or(&key))
 }

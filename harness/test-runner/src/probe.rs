@@ -57,7 +57,7 @@ pub(crate) fn answer() {
             reason: one_line(&format!(
                 "{}: {}",
                 capability.name(),
-                capabilities.missing(capability)?
+                capabilities.missing_reason(capability)?
             )),
             remedy: capabilities.remedy(capability),
         })

@@ -147,7 +147,7 @@ fn has(expected: &[Requirement]) {
         (Capability::Fuse, Fuse),
         (Capability::Clocks, Clocks),
     ] {
-        let missing = capabilities.missing(capability);
+        let missing = capabilities.missing_reason(capability);
         assert_eq!(
             missing.is_none(),
             expected.contains(&requirement),

@@ -25,7 +25,8 @@ pub(crate) fn tests() -> Vec<Test> {
 
 fn last_sample(dir: &TestFolder) -> Used {
     let samples: Vec<Sample> =
-        recorded_run::lines(&dir.only_run().0.join(resources::FILE)).expect("it has samples");
+        recorded_run::read_json_lines(&dir.only_run().0.join(resources::FILE))
+            .expect("it has samples");
     *samples.last().and_then(|it| it.nodes.values().next()).expect("it has a node")
 }
 

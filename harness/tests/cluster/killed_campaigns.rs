@@ -6,7 +6,7 @@ use std::fs;
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
-use systems::seed::stream;
+use systems::seed::stream_seed;
 use test_runner::Requirement::{Namespaces, Python, Simulation};
 use test_runner::Test;
 
@@ -83,10 +83,10 @@ fn at_a_random_moment(seed: u64) {
     // With this budget, the command cannot end before the kill.
     let mut running = start(&dir, &format!("{line} --budget=1h"));
     assert!(running.until("a node panics", |_| has_panics()));
-    let delay = stream(seed, "moment") % if is_suite { 3_000 } else { 6_000 };
+    let delay = stream_seed(seed, "moment") % if is_suite { 3_000 } else { 6_000 };
     let moment = Instant::now() + Duration::from_millis(delay);
     running.until("the moment", |_| has_panics() && Instant::now() >= moment);
-    abort(running, !stream(seed, "signal").is_multiple_of(3));
+    abort(running, !stream_seed(seed, "signal").is_multiple_of(3));
     dir.assert_nothing_runs();
     has_panics();
     fs::remove_file(path("armed")).expect("the folder is ours");

@@ -15,7 +15,7 @@ use platform::loopback::Loopback;
 use platform::namespaces::{EnterOptions, Namespaces, UserNamespace, enter};
 use platform::{
     Capabilities, Chosen, Endpoint, FabricChoice, Link, NodeCommand, NodeId, Platform,
-    PlatformChoice, ProcessState, choose, doctor, probe,
+    PlatformChoice, ProcessState, choose, probe, render_report,
 };
 
 use crate::common::witness::{eventually, processes, state};
@@ -108,10 +108,10 @@ pub(crate) fn run(name: &str, folder: &Path) {
 
 /// `doctor` must report the same capabilities that `auto` uses.
 fn doctor_agrees_with_auto(capabilities: &Capabilities) {
-    let text = doctor(capabilities);
+    let text = render_report(capabilities);
     eprintln!("{text}");
     for capability in Capability::ALL {
-        let answer = if capabilities.missing(capability).is_none() { "yes" } else { "no " };
+        let answer = if capabilities.missing_reason(capability).is_none() { "yes" } else { "no " };
         let line = format!("{:<20}{answer}", capability.name());
         assert!(text.contains(&line), "no line {line:?}");
     }

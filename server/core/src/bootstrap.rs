@@ -174,13 +174,13 @@ impl Founders {
         record: FoundersRecord,
         keep: Keep,
     ) -> Result<Founders, DataDirError> {
-        let founders = Founders::listening(node, incarnation, first, record, keep)?;
+        let founders = Founders::new_listening(node, incarnation, first, record, keep)?;
         founders.stop_listening()?;
         Ok(founders)
     }
 
     /// Like [`Self::new`], but the bootstrap does not end before [`Self::stop_listening`].
-    pub fn listening(
+    pub fn new_listening(
         node: NodeId,
         incarnation: u64,
         mut first: BTreeSet<NodeId>,
@@ -254,14 +254,14 @@ impl Founders {
     }
 
     /// Returns once the bootstrap is complete, at once for a node that joined.
-    pub async fn bootstrapped(&self) {
+    pub async fn wait_for_bootstrap(&self) {
         let mut standing = self.standing.subscribe();
         // `self` holds the sender, so this cannot fail.
         let _ = standing.wait_for(|standing| *standing != Standing::Bootstrapping).await;
     }
 
     /// Checks the identity of a peer, and stores its incarnation if necessary. Blocks on disk I/O.
-    pub fn hear(&self, peer: Greeting) -> Result<(), MeetError> {
+    pub fn verify_peer(&self, peer: Greeting) -> Result<(), MeetError> {
         let mut state = self.lock();
         self.recognise(&mut state, peer)?;
         state.heard.insert(peer.node, peer.incarnation);
@@ -330,7 +330,7 @@ impl Founders {
     }
 
     /// Records that a peer has stored this node's incarnation. Blocks on disk I/O.
-    pub fn known_to(&self, peer: NodeId) -> Result<(), MeetError> {
+    pub fn mark_known_to(&self, peer: NodeId) -> Result<(), MeetError> {
         let mut state = self.lock();
         state.known_to.insert(peer);
         self.begin(&mut state).map_err(|source| MeetError::Keep { node: peer, source })
@@ -407,9 +407,9 @@ mod tests {
 
     /// One node greets another, which stores its identity unless it refuses.
     fn meet(one: &Founders, other: &Founders) -> Result<(), MeetError> {
-        other.hear(one.greeting())?;
-        one.hear(other.greeting())?;
-        one.known_to(other.node)
+        other.verify_peer(one.greeting())?;
+        one.verify_peer(other.greeting())?;
+        one.mark_known_to(other.node)
     }
 
     fn all_meet(all: &[&Founders]) {
@@ -488,12 +488,15 @@ mod tests {
     fn a_joined_node_refuses_a_second_bootstrap_and_trusts_founders() {
         let joined = start(9, 19, &Disk::default(), Standing::Joined);
         let (anew, _) = bootstrapping(1, 11);
-        assert!(matches!(joined.hear(anew.greeting()), Err(MeetError::BeginsAnew(NodeId(1)))));
+        assert!(matches!(
+            joined.verify_peer(anew.greeting()),
+            Err(MeetError::BeginsAnew(NodeId(1)))
+        ));
         let founder = Greeting { standing: Standing::Founder, ..anew.greeting() };
-        joined.hear(founder).unwrap();
+        joined.verify_peer(founder).unwrap();
         let other = Greeting { incarnation: 12, ..founder };
-        assert!(matches!(joined.hear(other), Err(MeetError::LostData(NodeId(1)))));
-        joined.hear(founder).unwrap();
+        assert!(matches!(joined.verify_peer(other), Err(MeetError::LostData(NodeId(1)))));
+        joined.verify_peer(founder).unwrap();
     }
 
     #[test]
@@ -545,6 +548,6 @@ mod tests {
         assert_eq!(alone.standing(), Standing::Founder);
         let other =
             Greeting { node: NodeId(2), incarnation: 12, standing: Standing::Bootstrapping };
-        assert!(matches!(alone.hear(other), Err(MeetError::BeginsAnew(_))));
+        assert!(matches!(alone.verify_peer(other), Err(MeetError::BeginsAnew(_))));
     }
 }

@@ -7,7 +7,7 @@ const ROUNDS: u64 = 20_000;
 const BYTES_MAX: usize = 200;
 
 /// Gives the decoder random bytes, and the good ones with a few bytes changed, cut or doubled.
-pub fn throw(good: &[Vec<u8>], decode: impl Fn(&[u8])) {
+pub fn fuzz_decoder(good: &[Vec<u8>], decode: impl Fn(&[u8])) {
     let mut rng = ChaCha8Rng::seed_from_u64(7);
     for round in 0..ROUNDS {
         let mut bytes: Vec<u8> = if round % 4 == 0 || good.is_empty() {
@@ -42,19 +42,22 @@ mod tests {
 
     #[test_tiers::tier(ci)]
     fn journals() {
-        throw(&[], crate::log_store::fuzz::journal);
+        fuzz_decoder(&[], crate::log_store::fuzz::journal);
         // A head and a record of entries, then the same again with the greatest numbers.
         let span = [4, 0, 0, 0, 0, 24, 0, 0, 0];
         let numbers = [[0xff; 8], [0; 8], [0xff; 8]].concat();
         let head = [&[1, 3, 5, 4, 33][..], &span, &numbers].concat();
-        throw(&[head.clone(), [head.clone(), head].concat()], crate::log_store::fuzz::journal);
+        fuzz_decoder(
+            &[head.clone(), [head.clone(), head].concat()],
+            crate::log_store::fuzz::journal,
+        );
     }
 
     #[test]
     fn snapshots() {
-        let configuration = Configuration::first(&[(NodeId(1), "n1:1".to_owned())].into());
+        let configuration = Configuration::initial(&[(NodeId(1), "n1:1".to_owned())].into());
         let good = configuration.encode_to_vec();
-        throw(std::slice::from_ref(&good), crate::snapshot::fuzz::description);
-        throw(&[vec![8, 7, 16, 1], good], crate::snapshot::fuzz::image);
+        fuzz_decoder(std::slice::from_ref(&good), crate::snapshot::fuzz::description);
+        fuzz_decoder(&[vec![8, 7, 16, 1], good], crate::snapshot::fuzz::image);
     }
 }

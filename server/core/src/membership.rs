@@ -40,7 +40,7 @@ pub struct Configuration {
 
 impl Configuration {
     /// The first configuration of a group: all of these vote.
-    pub fn first(addresses: &BTreeMap<NodeId, String>) -> Configuration {
+    pub fn initial(addresses: &BTreeMap<NodeId, String>) -> Configuration {
         Configuration {
             voters: addresses.keys().map(|node| node.0).collect(),
             addresses: addresses.iter().map(|(node, at)| (node.0, at.clone())).collect(),
@@ -55,7 +55,7 @@ impl Configuration {
     }
 
     /// Is this node a member when the change that is under way, if any, is complete?
-    pub fn keeps(&self, node: NodeId) -> bool {
+    pub fn is_future_member(&self, node: NodeId) -> bool {
         let kept = [&self.voters, &self.learners, &self.learners_next];
         self.members().is_empty() || kept.into_iter().flatten().any(|&member| member == node.0)
     }

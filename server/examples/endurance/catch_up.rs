@@ -32,16 +32,16 @@ pub(super) async fn run(directory: &Path, options: CatchUp) -> anyhow::Result<()
     drop(nodes.processes.remove(follower - 1));
 
     let load = Load::start(&client, options.rate, options.value_bytes);
-    while load.written() < MISSED_ENTRIES {
+    while load.answered_writes() < MISSED_ENTRIES {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     let process = start_node(directory, follower, &nodes.addresses, StorageKind::Rocksdb)?;
     nodes.processes.insert(follower - 1, process);
     println!("seconds  writes/s  entries behind");
-    let (began, mut before) = (Instant::now(), load.written());
+    let (began, mut before) = (Instant::now(), load.answered_writes());
     let caught_up = loop {
         tokio::time::sleep(Duration::from_secs(1)).await;
-        let written = load.written();
+        let written = load.answered_writes();
         let last = status(&nodes, leader as usize).await.context("ask the leader")?;
         let seconds = began.elapsed().as_secs_f64();
         let behind = status(&nodes, follower).await.map(|applied| last.saturating_sub(applied));

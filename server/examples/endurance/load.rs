@@ -53,7 +53,7 @@ impl Load {
     }
 
     /// Writes that were answered.
-    pub(super) fn written(&self) -> u64 {
+    pub(super) fn answered_writes(&self) -> u64 {
         self.shared.written.load(Ordering::Relaxed)
     }
 

@@ -91,8 +91,8 @@ impl DataDir {
             }
         };
         let directory = DataDir { path: path.to_owned(), node, incarnation, _lock: lock };
-        create_directory(&directory.log())?;
-        create_directory(&directory.state())?;
+        create_directory(&directory.log_path())?;
+        create_directory(&directory.state_path())?;
         Ok(directory)
     }
 
@@ -108,12 +108,12 @@ impl DataDir {
     }
 
     /// The directory of the Raft log.
-    pub fn log(&self) -> PathBuf {
+    pub fn log_path(&self) -> PathBuf {
         self.path.join("log")
     }
 
     /// The directory of the state machines, with one directory for each.
-    pub fn state(&self) -> PathBuf {
+    pub fn state_path(&self) -> PathBuf {
         self.path.join("state")
     }
 }

@@ -27,7 +27,7 @@ impl LeaderFinder {
 
     /// The replica of a group on this node. None also if the replica waits to be added to the group,
     /// because such a replica does not know the leader.
-    pub(crate) fn replica(&self, group: GroupId) -> Option<Leadership> {
+    pub(crate) fn local_leadership(&self, group: GroupId) -> Option<Leadership> {
         let replica = self.node.leadership(group)?;
         let is_member =
             replica.leader.is_some() || self.shards.get().members(group).contains(&self.id);
@@ -35,7 +35,7 @@ impl LeaderFinder {
     }
 
     /// The other node to ask about a group: the last known leader, or a member.
-    pub(crate) fn member(&self, group: GroupId) -> Option<NodeId> {
+    pub(crate) fn node_to_ask(&self, group: GroupId) -> Option<NodeId> {
         self.hints.guess(group, &self.others(group))
     }
 
@@ -46,7 +46,7 @@ impl LeaderFinder {
             Some(replica) if replica.is_up_to_date() && replica.leader != Some(self.id) => {
                 replica.leader
             }
-            Some(_) | None => self.member(group),
+            Some(_) | None => self.node_to_ask(group),
         }
     }
 

@@ -195,7 +195,7 @@ impl Ports {
 
     /// The addresses that clients are told to use for this node. A port that the operating system
     /// chose replaces the configured port 0.
-    pub(crate) fn advertised(&self, config: &ServerConfig) -> Advertised {
+    pub(crate) fn advertised_addresses(&self, config: &ServerConfig) -> Advertised {
         let chosen = |text: &str, configured: SocketAddr, actual: SocketAddr| {
             let is_chosen = configured.port() == 0 && text == configured.to_string();
             if is_chosen { actual.to_string() } else { text.to_owned() }
@@ -220,7 +220,7 @@ impl Ports {
         let front = |routes: Routes, port: Port| {
             let (guard, metrics) = (Arc::clone(&access.guard), Arc::clone(&access.metrics));
             GrpcMiddleware::new(routes, port, guard, metrics, config.limits.message_bytes_max)
-                .admitting(api.clone())
+                .with_admission(api.clone())
         };
         let shared = |api: &Api| {
             let mut routes = Routes::builder();
@@ -271,7 +271,7 @@ impl Ports {
                 directory,
             };
             let (kv, admin) = (KvService::new(api.clone()), AdminService::new(api.clone()));
-            let router = Gateway::new(kv, admin, gateway).admitting(&api).into_router();
+            let router = Gateway::new(kv, admin, gateway).with_admission(&api).into_router();
             serving.push(tokio::spawn(serve_http(incoming, router, stops)));
         }
         serving
@@ -303,7 +303,7 @@ pub(crate) fn first_directory(config: &ServerConfig, own: &Advertised) -> Direct
             .collect::<BTreeMap<NodeId, Advertised>>();
     }
     let directory = Directory::new(nodes);
-    directory.learn(config.node, own.clone());
+    directory.update_addresses(config.node, own.clone());
     directory
 }
 

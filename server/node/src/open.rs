@@ -43,7 +43,8 @@ pub(crate) fn open_directory(
         Storage::Memory => {
             // A node without a data directory is another incarnation after each restart.
             let keep = Box::new(|_: &FoundersRecord| Ok(()));
-            let founders = Founders::listening(config.node, new_incarnation(), first, new, keep)?;
+            let founders =
+                Founders::new_listening(config.node, new_incarnation(), first, new, keep)?;
             Ok((None, founders))
         }
         #[cfg(feature = "rocksdb")]
@@ -57,7 +58,7 @@ pub(crate) fn open_directory(
                 }
                 checked => checked?,
             }
-            let founders = Founders::listening(config.node, incarnation, first, record, keep)?;
+            let founders = Founders::new_listening(config.node, incarnation, first, record, keep)?;
             Ok((Some(data), founders))
         }
         #[cfg(not(feature = "rocksdb"))]
@@ -77,7 +78,7 @@ pub fn open(
     peers: Box<dyn PeerSender>,
     layers: Arc<dyn Layers>,
 ) -> Result<(Node, ShardMap), ServerError> {
-    let first = ShardMap::first(&config.peers.keys().copied().collect(), config.shards);
+    let first = ShardMap::initial(&config.peers.keys().copied().collect(), config.shards);
     let count = config.snapshot.retain;
     match data {
         None => {
@@ -107,11 +108,16 @@ pub fn open(
             };
             let was_used = known.is_some();
             let log = data.open_log(founders, || {
-                SegmentLogStore::open_with_promises(&data.log(), data.path(), on_damage, was_used)
-                    .map_err(ServerError::from)
+                SegmentLogStore::open_with_promises(
+                    &data.log_path(),
+                    data.path(),
+                    on_damage,
+                    was_used,
+                )
+                .map_err(ServerError::from)
             })?;
             let states = server_core::state_machine::RocksdbStateStores::new(
-                data.state(),
+                data.state_path(),
                 config.rocksdb.clone(),
             )
             .of_cluster(Arc::clone(founders), data.requires_identity());
@@ -125,7 +131,8 @@ pub fn open(
                 None => bootstrap(config, &first),
             };
             let states = WithSnapshotRetention { stores: states, count };
-            let disk = crate::space::Disk::watch(data.log(), data.state(), Arc::clone(&metrics));
+            let disk =
+                crate::space::Disk::watch(data.log_path(), data.state_path(), Arc::clone(&metrics));
             let disk = disk.map_err(crate::driver::StartError::Thread)?;
             let space = crate::space::SpaceConfig {
                 limits,
@@ -185,7 +192,7 @@ fn bootstrap(config: &ServerConfig, map: &ShardMap) -> BTreeMap<GroupId, Configu
         let is_member = |(node, _): &(&NodeId, &String)| group.members.contains(&node.0);
         let members = config.peers.iter().filter(is_member);
         let addresses = members.map(|(node, address)| (*node, address.clone())).collect();
-        (GroupId(group.id), Configuration::first(&addresses))
+        (GroupId(group.id), Configuration::initial(&addresses))
     };
     let here = map.groups.iter().filter(|group| group.members.contains(&config.node.0));
     here.map(first).collect()

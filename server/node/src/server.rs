@@ -94,7 +94,7 @@ impl Server {
         space.check(&config)?;
         let access = Access::load(&config)?;
         let ports = Ports::open(listeners, &config, &access)?;
-        let advertised = ports.advertised(&config);
+        let advertised = ports.advertised_addresses(&config);
         let directory = first_directory(&config, &advertised);
         let metrics = Arc::clone(&access.metrics);
 

@@ -68,7 +68,7 @@ impl Members {
 
     /// The first configuration, if there was none yet. Only the first node makes it, once all nodes
     /// have said that they know of none: a node that lost its data cannot found a second cluster.
-    pub(crate) fn first(&self) -> Option<Configuration> {
+    pub(crate) fn make_first_configuration(&self) -> Option<Configuration> {
         let others = self.nodes.iter().filter(|node| **node != self.node);
         let heard: Option<Vec<&Hello>> = others.map(|node| self.heard.get(node)).collect();
         let heard = heard?;
@@ -82,7 +82,7 @@ impl Members {
     }
 
     /// The configuration after a change.
-    pub(crate) fn after(&self, change: Change) -> Result<Configuration, String> {
+    pub(crate) fn configuration_after(&self, change: Change) -> Result<Configuration, String> {
         let current = self.current.as_ref().ok_or("the cluster has not started")?;
         let mut members = current.members.clone();
         match change {
@@ -125,13 +125,13 @@ mod tests {
     fn the_first_node_founds_the_cluster_when_all_are_new() {
         let (mut first, mut second) = (members(1), members(2));
         hear(&mut first, second.hello());
-        assert_eq!(first.first(), None, "node 3 may have a configuration");
+        assert_eq!(first.make_first_configuration(), None, "node 3 may have a configuration");
         hear(&mut first, members(3).hello());
-        let founded = first.first().unwrap();
+        let founded = first.make_first_configuration().unwrap();
         assert_eq!(founded.members, BTreeMap::from([(1, 10), (2, 20), (3, 30)]));
         hear(&mut second, first.hello());
         hear(&mut second, members(3).hello());
-        assert_eq!(second.first(), None);
+        assert_eq!(second.make_first_configuration(), None);
     }
 
     #[test]
@@ -139,22 +139,25 @@ mod tests {
         let mut first = members(1);
         hear(&mut first, members(2).hello());
         hear(&mut first, members(3).hello());
-        first.current = first.first();
+        first.current = first.make_first_configuration();
         assert!(first.misses_current(&members(3).hello()));
 
         let wiped = Hello { identity: 31, ..members(3).hello() };
         hear(&mut first, wiped);
         assert!(!first.misses_current(&wiped));
-        assert!(first.after(Change::Add(3)).is_err(), "the lost member is still there");
-        first.current = Some(first.after(Change::Remove(3)).unwrap());
-        assert!(first.after(Change::Remove(2)).is_err(), "one member would be left");
-        first.current = Some(first.after(Change::Add(3)).unwrap());
+        assert!(
+            first.configuration_after(Change::Add(3)).is_err(),
+            "the lost member is still there"
+        );
+        first.current = Some(first.configuration_after(Change::Remove(3)).unwrap());
+        assert!(first.configuration_after(Change::Remove(2)).is_err(), "one member would be left");
+        first.current = Some(first.configuration_after(Change::Add(3)).unwrap());
         assert!(first.misses_current(&wiped));
 
         // A first node without its data meets nodes that know a configuration.
         let mut wiped = members(1);
         hear(&mut wiped, Hello { configuration: 3, ..members(2).hello() });
         hear(&mut wiped, members(3).hello());
-        assert_eq!(wiped.first(), None);
+        assert_eq!(wiped.make_first_configuration(), None);
     }
 }

@@ -149,7 +149,7 @@ impl Replica {
     /// Enters a configuration. The requests that wait may have been decided in the one before.
     fn enter(&mut self, next: Configuration, table: &Table) -> Result<(), NodeError> {
         tracing::info!("configuration {}: {:?}", next.number, next.members.keys());
-        self.disk.begin(&next, table).map_err(NodeError::storage)?;
+        self.disk.start_configuration(&next, table).map_err(NodeError::storage)?;
         // A removed node may return without the data of which it spoke.
         self.members.heard.retain(|node, _| next.members.contains_key(node));
         self.members.current = Some(next);
@@ -249,7 +249,7 @@ impl Replica {
                 // A decided stop sign ends the log. The next configuration is entered at once.
                 let paxos = self.paxos.as_mut().filter(|it| it.is_reconfigured().is_none());
                 if let Some(paxos) = paxos.filter(|_| is_current) {
-                    let end = || LogStorage::new(self.disk.clone()).map(|log| log.end());
+                    let end = || LogStorage::new(self.disk.clone()).map(|log| log.entry_count());
                     keep_within_log(&mut message, end).map_err(NodeError::storage)?;
                     paxos.handle_incoming(message);
                 }
@@ -262,7 +262,7 @@ impl Replica {
                     let start = self.disk.start().map_err(NodeError::storage)?;
                     self.peers.send(hello.node, &Envelope::Start(current.clone(), start));
                 }
-                if let Some(first) = self.members.first() {
+                if let Some(first) = self.members.make_first_configuration() {
                     self.enter(first, &Table::default())?;
                 }
             }
@@ -288,7 +288,7 @@ impl Replica {
 
     /// Proposes the next configuration as the last entry of this one's log.
     fn change(&mut self, change: Change, operator: oneshot::Sender<Result<(), String>>) {
-        let proposed = self.members.after(change).and_then(|next| {
+        let proposed = self.members.configuration_after(change).and_then(|next| {
             let identities = postcard::to_stdvec(&next.members).map_err(|it| it.to_string())?;
             let paxos = self.paxos.as_mut().ok_or("this node is no member")?;
             paxos

@@ -46,7 +46,7 @@ impl Disk {
             && let Some(configuration) = disk.configuration()?
         {
             // The process remembers who it is, and forgets all that it promised and accepted.
-            disk.begin(&configuration, &disk.start()?)?;
+            disk.start_configuration(&configuration, &disk.start()?)?;
         }
         Ok(disk)
     }
@@ -81,7 +81,11 @@ impl Disk {
     }
 
     /// Replaces the log and the promises by an empty log that continues a table.
-    pub(crate) fn begin(&self, configuration: &Configuration, start: &Table) -> StorageResult<()> {
+    pub(crate) fn start_configuration(
+        &self,
+        configuration: &Configuration,
+        start: &Table,
+    ) -> StorageResult<()> {
         let mut writes = WriteBatch::default();
         writes.delete_range(entry_key(0), entry_key(usize::MAX));
         for key in [PROMISE, ACCEPTED_ROUND, DECIDED, COMPACTED, STOP_SIGN] {
@@ -133,7 +137,7 @@ impl LogStorage {
     }
 
     /// The number of entries since the start of the configuration, not counting a stop sign.
-    pub(crate) fn end(&self) -> usize {
+    pub(crate) fn entry_count(&self) -> usize {
         self.end
     }
 
@@ -187,7 +191,7 @@ impl Storage<Command> for LogStorage {
                 }
                 StorageOp::SetStopsign(stop_sign) => batch.put(STOP_SIGN, &stop_sign)?,
                 StorageOp::SetSnapshot(snapshot) => {
-                    batch.put(SNAPSHOT, &snapshot.map(Table::settled))?;
+                    batch.put(SNAPSHOT, &snapshot.map(Table::with_commands_applied))?;
                 }
             }
         }

@@ -118,7 +118,7 @@ impl Table {
     }
 
     /// Applies the commands that the snapshot was made from.
-    pub(crate) fn settled(mut self) -> Table {
+    pub(crate) fn with_commands_applied(mut self) -> Table {
         for command in std::mem::take(&mut self.pending) {
             self.apply(&command.operation);
         }
@@ -137,7 +137,7 @@ impl Snapshot<Command> for Table {
 
     fn merge(&mut self, later: Table) {
         self.pending.extend(later.pending);
-        *self = std::mem::take(self).settled();
+        *self = std::mem::take(self).with_commands_applied();
     }
 
     fn use_snapshots() -> bool {
@@ -181,7 +181,7 @@ mod tests {
             table.apply(&command.operation);
         });
         for cut in 0..=commands.len() {
-            let mut snapshot = Table::create(&commands[..cut]).settled();
+            let mut snapshot = Table::create(&commands[..cut]).with_commands_applied();
             snapshot.merge(Table::create(&commands[cut..]));
             assert_eq!(snapshot, table, "cut at {cut}");
         }

@@ -47,7 +47,7 @@ impl Commands {
     }
 
     /// Is this a bug of the state machine?
-    pub(crate) fn has(bug: Bug) -> bool {
+    pub(crate) fn handles_bug(bug: Bug) -> bool {
         is_in_batches(bug) || is_in_answers(bug) || is_in_commands(bug)
     }
 

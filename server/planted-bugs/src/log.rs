@@ -49,7 +49,7 @@ impl BuggyLog {
             }
             (Bug::TrustLogEnd, _) if log.last_index().0 > 0 => trusted(log),
             (Bug::TrustMissingLog, _) if log.last_index().0 == 0 => trusted(log),
-            _ => rare::recovered(&self.shared, log),
+            _ => rare::alter_recovered_log(&self.shared, log),
         }
     }
 }

@@ -111,7 +111,7 @@ impl Layers for Planted {
             Bug::RestoreWithoutClear | Bug::SnapshotIgnored => {
                 Box::new(KeptState::new(self.shared.bug))
             }
-            bug if Commands::has(bug) => Box::new(Commands::new(Arc::clone(&self.shared))),
+            bug if Commands::handles_bug(bug) => Box::new(Commands::new(Arc::clone(&self.shared))),
             bug if RARE_BUGS.contains(&bug) => Box::new(RareState::new(bug)),
             _ => Box::new(NoLayers),
         }

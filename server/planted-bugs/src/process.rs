@@ -68,7 +68,7 @@ impl Process {
             Bug::EndingAcks => end_late(Arc::clone(shared)),
             Bug::KnockReads => knock(shared, &config),
             Bug::FoundersForget => {
-                if let Some(data) = data(&config) {
+                if let Some(data) = data_directory(&config) {
                     restore_identity(data);
                 }
             }
@@ -85,7 +85,7 @@ impl Process {
         mut log: Box<dyn LogStore>,
     ) -> Box<dyn LogStore> {
         let Some(config) = &self.config else { return log };
-        let Some(data) = data(config) else { return log };
+        let Some(data) = data_directory(config) else { return log };
         match shared.bug {
             Bug::InterruptedStart => notice_interrupted_start(shared, data),
             Bug::FoundersForget => {
@@ -112,7 +112,7 @@ impl Process {
 }
 
 /// The data directory, if the node has one.
-pub(crate) fn data(config: &ServerConfig) -> Option<&Path> {
+pub(crate) fn data_directory(config: &ServerConfig) -> Option<&Path> {
     match &config.storage {
         Storage::Rocksdb { data } => Some(data),
         Storage::Memory => None,

@@ -22,16 +22,16 @@ impl Feature {
     /// Number of different features, including impossible ones.
     pub(super) const COUNT: usize = SIGNALS * FACTS * FACTS;
 
-    pub(super) fn number(self) -> usize {
+    pub(super) fn index(self) -> usize {
         self.0 as usize
     }
 
     pub(super) fn signal(self) -> Signal {
-        Signal::from_number(self.number() / (FACTS * FACTS))
+        Signal::from_number(self.index() / (FACTS * FACTS))
     }
 
     pub(super) fn facts(self) -> Facts {
-        Facts(1 << (self.number() / FACTS % FACTS) | 1 << (self.number() % FACTS))
+        Facts(1 << (self.index() / FACTS % FACTS) | 1 << (self.index() % FACTS))
     }
 }
 
@@ -43,12 +43,12 @@ impl Default for Behaviour {
 
 impl Behaviour {
     pub(super) fn add(&mut self, signal: Signal, facts: Facts, now: u64) {
-        for fact in facts.numbers() {
-            let cell = signal.number() * FACTS + fact;
+        for fact in facts.indices() {
+            let cell = signal.index() * FACTS + fact;
             let new = facts.without(self.seen[cell]);
             if new != Facts::default() {
                 self.seen[cell] = self.seen[cell].with(new);
-                let lower = new.numbers().take_while(|other| *other <= fact);
+                let lower = new.indices().take_while(|other| *other <= fact);
                 self.features.extend(lower.map(|it| (Feature((cell * FACTS + it) as u32), now)));
             }
         }

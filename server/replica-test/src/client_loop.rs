@@ -16,7 +16,7 @@ const DEADLINE: Range<u64> = 250_000..1_500_000;
 
 impl World {
     /// The client waits before its next operation.
-    pub(super) fn think(&mut self, client: usize) {
+    pub(super) fn schedule_next_operation(&mut self, client: usize) {
         // In a search, the reads of clients that were served would take a third of the time.
         let is_done = self.steering.is_some() && self.clients[client].has_recovered();
         let delay = if self.healed_at.is_some() && !is_done {
@@ -138,7 +138,7 @@ impl World {
         }
     }
 
-    pub(super) fn response(
+    pub(super) fn handle_response(
         &mut self,
         client: usize,
         attempt: u64,
@@ -153,15 +153,15 @@ impl World {
                 self.clients[client].session = Some(session);
                 self.clients[client].sequence = 0;
                 self.clients[client].open = None;
-                self.think(client);
+                self.schedule_next_operation(client);
             }
             (Function::Keep, Response::Done(session)) => {
                 self.clients[client].will_keep = false;
                 self.clients[client].open = None;
                 if !self.moves_sessions() {
-                    self.session_kept.promised(session);
+                    self.session_kept.on_promised(session);
                 }
-                self.think(client);
+                self.schedule_next_operation(client);
             }
             (Function::Read, Response::Value(value)) => {
                 self.clients[client].seen = value;
@@ -186,7 +186,7 @@ impl World {
             (_, Response::SessionLost) => {
                 open.doubtful = true;
                 if let Some(session) = self.clients[client].session {
-                    let result = self.session_kept.refused(session);
+                    let result = self.session_kept.on_refused(session);
                     self.must_hold(result);
                 }
                 if open.function == Function::Keep {
@@ -235,20 +235,20 @@ impl World {
             slot.home = node;
         }
         slot.served_after_heal += u32::from(open.after_heal);
-        self.think(client);
+        self.schedule_next_operation(client);
     }
 
     fn end(&mut self, client: usize, open: Open, kind: EventKind, error: &str, node: usize) {
         self.record(client, kind, open.function.name(), argument(open.function), Some(error), node);
         self.clients[client].open = None;
-        self.think(client);
+        self.schedule_next_operation(client);
     }
 
     fn give_up(&mut self, client: usize, open: Open) {
         match open.function {
             Function::Open | Function::Keep | Function::Grant(_) | Function::KeepAlive(_) => {
                 self.clients[client].open = None;
-                self.think(client);
+                self.schedule_next_operation(client);
             }
             Function::Read | Function::Write(_) | Function::Cas(..) if open.doubtful => {
                 self.coverage.count(Counter::Indeterminate);

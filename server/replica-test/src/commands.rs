@@ -6,7 +6,7 @@ use report::exit_code::Tally;
 use crate::command::write_simulation;
 use crate::model_check::{Limits, ModelCheckCommand, write_model_check};
 use crate::setup::NODES;
-use crate::worlds::{ModelCheckArgs, SimulateArgs, bug};
+use crate::worlds::{ModelCheckArgs, SimulateArgs, parse_bug};
 use crate::{Checks, PARAMETERS, SimulateCommand};
 
 pub use crate::search::explore;
@@ -19,7 +19,7 @@ pub fn simulate(args: SimulateArgs) -> anyhow::Result<Tally> {
     };
     setup.check(PARAMETERS).map_err(|error| BadUsage(error.to_string()))?;
     let command = SimulateCommand {
-        bug: bug(args.bug.as_deref())?,
+        bug: parse_bug(args.bug.as_deref())?,
         seeds: args.seeds,
         setup,
         threads: threads(),
@@ -38,7 +38,7 @@ pub fn model_check(args: &ModelCheckArgs) -> anyhow::Result<Tally> {
             time: args.time_limit,
             threads: threads(),
         },
-        bug: bug(args.bug.as_deref())?,
+        bug: parse_bug(args.bug.as_deref())?,
     };
     Ok(write_model_check(&command, &mut std::io::stdout().lock())?)
 }

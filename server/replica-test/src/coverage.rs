@@ -176,7 +176,7 @@ impl Coverage {
     }
 
     /// Number of answered operations.
-    pub fn completed(&self) -> u64 {
+    pub fn completed_operations(&self) -> u64 {
         [Counter::Reads, Counter::Writes, Counter::CasOk, Counter::CasMismatch]
             .iter()
             .map(|counter| self.get(*counter))

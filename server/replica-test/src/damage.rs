@@ -42,9 +42,9 @@ pub(super) enum DamageStep {
 }
 
 impl World {
-    pub(super) fn damage(&mut self, step: DamageStep) {
+    pub(super) fn run_damage_step(&mut self, step: DamageStep) {
         match step {
-            DamageStep::Mend { victims } => self.mend(&victims),
+            DamageStep::Mend { victims } => self.end_temporary_damage(&victims),
             _ if self.healed_at.is_some() => {}
             DamageStep::Prepare => self.prepare_damage(),
             DamageStep::Strike { victim, behind, holders } => {
@@ -80,8 +80,8 @@ impl World {
             return;
         }
         let Some(hosted) = self.hosted_mut(at) else { return };
-        match hosted.disk.tear(at.group) {
-            Ok(true) => self.trace.line(self.now, format_args!("{at} has a torn write")),
+        match hosted.disk.tear_last_write(at.group) {
+            Ok(true) => self.trace.record_event(self.now, format_args!("{at} has a torn write")),
             Ok(false) => {}
             Err(error) => self.cannot_start(at.node, &error),
         }
@@ -137,13 +137,13 @@ impl World {
         let rng = &mut self.damage_rng;
         let damage = LogDamage::ALL.choose(rng).copied().filter(|_| !rng.random_bool(STATE_LOST));
         let what = damage.map_or("its state".to_owned(), |damage| format!("log data ({damage:?})"));
-        self.trace.line(self.now, format_args!("n{} loses {what}", node + 1));
-        self.trace.explain(self.now, format_args!("n{} loses {what}", node + 1));
+        self.trace.record_event(self.now, format_args!("n{} loses {what}", node + 1));
+        self.trace.record_explanation(self.now, format_args!("n{} loses {what}", node + 1));
         for group in Vec::from_iter(self.nodes[node].hosted.keys().copied()) {
             self.remember_log(ReplicaId { node, group });
             let Some(hosted) = self.nodes[node].hosted.get_mut(&group) else { continue };
             let Some(damage) = damage else {
-                hosted.states.lose();
+                hosted.states.delete_all();
                 continue;
             };
             if let Err(error) = hosted.disk.damage(group, damage, &mut self.damage_rng) {
@@ -156,7 +156,7 @@ impl World {
     pub(super) fn remember_log(&mut self, at: ReplicaId) {
         let node = &self.nodes[at.node];
         let Some(hosted) = node.hosted.get(&at.group) else { return };
-        let before = hosted.disk.durable().clone();
+        let before = hosted.disk.durable_log().clone();
         // A log that is now behind its state is reset to the state's position.
         let applied = hosted.states.flushed.applied();
         if let (Some(facts), Some(digest)) =
@@ -170,6 +170,6 @@ impl World {
 
     pub(super) fn cannot_start(&mut self, node: usize, error: &LogStoreError) {
         let node = self.nodes[node].id.0;
-        self.found(Violation::Recovery { node, message: error.to_string() });
+        self.report_violation(Violation::Recovery { node, message: error.to_string() });
     }
 }

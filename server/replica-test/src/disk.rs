@@ -172,10 +172,10 @@ impl Disk {
     }
 
     /// Leaves a part of the write that the last power loss interrupted, if there is one.
-    pub(super) fn tear(&mut self, group: GroupId) -> Result<bool, LogStoreError> {
+    pub(super) fn tear_last_write(&mut self, group: GroupId) -> Result<bool, LogStoreError> {
         let Some(batch) = self.interrupted.take() else { return Ok(false) };
         let store = self.write_files(group)?;
-        self.files.tear(store, Persist { compact: None, ..batch }.into_batch(group));
+        self.files.tear_write(store, Persist { compact: None, ..batch }.into_batch(group));
         self.salvage(group, |_| Ok(())).map(|()| true)
     }
 
@@ -205,12 +205,12 @@ impl Disk {
     }
 
     /// Flips a bit of a record in the closed files.
-    pub(super) fn flip(
+    pub(super) fn flip_bit(
         &mut self,
         group: GroupId,
         record: &EntryRecord,
     ) -> Result<(), LogStoreError> {
-        self.files.flip(record);
+        self.files.flip_bit(record);
         self.salvage(group, |_| Ok(()))
     }
 
@@ -275,7 +275,7 @@ impl Disk {
     }
 
     /// The last compacted entry of the durable log.
-    pub(super) fn base(&self) -> LogPosition {
+    pub(super) fn log_base(&self) -> LogPosition {
         self.base
     }
 
@@ -285,12 +285,12 @@ impl Disk {
     }
 
     /// The commit index that a restart would find.
-    pub(super) fn committed(&self) -> LogIndex {
+    pub(super) fn commit_index(&self) -> LogIndex {
         LogIndex(self.hard_state.commit)
     }
 
     /// The durable log.
-    pub(super) fn durable(&self) -> &LogDigest {
+    pub(super) fn durable_log(&self) -> &LogDigest {
         &self.digest
     }
 

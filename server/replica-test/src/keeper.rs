@@ -4,7 +4,7 @@
 use server::command::{MapQuestion, ShardAnswer, ShardQuestion};
 use server::driver::Ask;
 use server::membership::Configuration;
-use server::resharding::{missing, surplus};
+use server::resharding::{missing_groups, surplus_groups};
 use server::shard::ShardMap;
 use server::state_machine::QueryReply;
 use server::types::GroupId;
@@ -25,19 +25,19 @@ impl World {
     pub(super) fn greet_others(&mut self, node: usize) {
         let own = &self.nodes[node];
         let is_other = |other: &usize| {
-            *other != node && self.nodes[*other].is_up && self.network.connects(node, *other)
+            *other != node && self.nodes[*other].is_up && self.network.are_connected(node, *other)
         };
         let mut refused = None;
         for other in (0..self.nodes.len()).filter(is_other) {
             let other = &self.nodes[other];
-            let met = other.founders.hear(own.founders.greeting());
-            let met = met.and_then(|()| own.founders.hear(other.founders.greeting()));
-            refused = met.and_then(|()| own.founders.known_to(other.id)).err().or(refused);
+            let met = other.founders.verify_peer(own.founders.greeting());
+            let met = met.and_then(|()| own.founders.verify_peer(other.founders.greeting()));
+            refused = met.and_then(|()| own.founders.mark_known_to(other.id)).err().or(refused);
         }
         if let Some(error) = refused {
             // A node that lost its data waits to be added here.
             let (node, message) = (own.id.0, error.to_string());
-            self.found(Violation::Crash { node, message });
+            self.report_violation(Violation::Crash { node, message });
         }
     }
 
@@ -56,8 +56,9 @@ impl World {
         let (id, shards) = (target.id, target.view.get());
         let hosted: Vec<GroupId> = target.hosted.keys().copied().collect();
         // The map does not track membership changes, only the groups do.
-        for group in surplus(id, &hosted, &shards, |_| false) {
-            self.trace.line(self.now, format_args!("n{} deletes group {}", node + 1, group.0));
+        for group in surplus_groups(id, &hosted, &shards, |_| false) {
+            self.trace
+                .record_event(self.now, format_args!("n{} deletes group {}", node + 1, group.0));
             self.nodes[node].hosted.remove(&group);
         }
         if !self.missing_groups(node).is_empty() {
@@ -68,7 +69,7 @@ impl World {
     fn missing_groups(&self, node: usize) -> Vec<(GroupId, Configuration)> {
         let Node { id, joins, founders, hosted, view, .. } = &self.nodes[node];
         let hosted: Vec<GroupId> = hosted.keys().copied().collect();
-        missing(*id, *joins, founders, &hosted, &view.get())
+        missing_groups(*id, *joins, founders, &hosted, &view.get())
     }
 
     /// Reads the map from the leader of the first group, confirmed by a majority: by an outdated
@@ -76,11 +77,11 @@ impl World {
     fn confirm_map(&mut self, node: usize) {
         let group = GroupId(0);
         let leader = self.leader(group);
-        let reachable = |it: &usize| *it == node || self.network.connects(node, *it);
+        let reachable = |it: &usize| *it == node || self.network.are_connected(node, *it);
         let Some(leader) = leader.filter(reachable) else { return };
         let boot = self.nodes[node].boot;
         let ask = Ask::Read(query(ShardQuestion::Map(MapQuestion {})));
-        self.ask(ReplicaId { node: leader, group }, ask, |query| Ticket::MapReader {
+        self.submit_to_replica(ReplicaId { node: leader, group }, ask, |query| Ticket::MapReader {
             node,
             boot,
             query,
@@ -94,13 +95,14 @@ impl World {
         }
         self.learn(node, reply);
         for (group, configuration) in self.missing_groups(node) {
-            self.trace.line(self.now, format_args!("n{} hosts group {}", node + 1, group.0));
+            self.trace
+                .record_event(self.now, format_args!("n{} hosts group {}", node + 1, group.0));
             self.coverage.count(Counter::GroupsHosted);
             let known = &mut self.group_mut(group).latest.1;
             if *known == Configuration::default() {
                 *known = configuration.clone();
             }
-            self.nodes[node].host(group, &configuration);
+            self.nodes[node].create_replica(group, &configuration);
             self.start_replica(ReplicaId { node, group });
         }
     }
@@ -109,12 +111,12 @@ impl World {
     fn learn_map(&self, node: usize) {
         let first = GroupId(0);
         let knows = |at: ReplicaId| {
-            self.running(at).is_some_and(|running| running.replica.status().is_up_to_date())
+            self.running_replica(at).is_some_and(|running| running.replica.status().is_up_to_date())
         };
-        let others = (0..self.nodes.len()).filter(|other| self.network.connects(node, *other));
+        let others = (0..self.nodes.len()).filter(|other| self.network.are_connected(node, *other));
         let nearby = std::iter::once(node).chain(others);
         let source = nearby.map(|node| ReplicaId { node, group: first }).find(|at| knows(*at));
-        let running = source.and_then(|at| self.running(at));
+        let running = source.and_then(|at| self.running_replica(at));
         let question = ShardQuestion::Map(MapQuestion {});
         if let Some(Ok(reply)) =
             running.map(|running| running.machine.machine().query(&query(question)))
@@ -130,7 +132,7 @@ impl World {
         {
             let map =
                 ShardMap::decode_map(&answer.map).expect("a group has a map that it can read");
-            self.nodes[node].view.learn(map).expect("a map has groups");
+            self.nodes[node].view.update_if_newer(map).expect("a map has groups");
         }
     }
 }

@@ -95,7 +95,7 @@ impl World {
             }
             (Function::KeepAlive(lease), Response::LeaseGone) => {
                 slot.lease = None;
-                let result = self.lease_kept.refused(lease, self.now);
+                let result = self.lease_kept.on_refused(lease, self.now);
                 self.must_hold(result);
                 self.coverage.count(Counter::LeasesTooLate);
             }
@@ -114,7 +114,7 @@ impl World {
     }
 
     fn lease_promised(&mut self, lease: u64, sent_at: u64, ttl_ms: u64) {
-        let result = self.lease_kept.promised(lease, sent_at + ttl_ms * 1_000);
+        let result = self.lease_kept.on_promised(lease, sent_at + ttl_ms * 1_000);
         self.must_hold(result);
     }
 }

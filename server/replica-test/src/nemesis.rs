@@ -91,27 +91,27 @@ impl Nemesis {
 
 impl World {
     /// Injects a fault, and schedules the next one, which may begin before this one is healed.
-    pub(super) fn strike(&mut self) {
+    pub(super) fn inject_next_fault(&mut self) {
         if self.nemesis.retired {
             return;
         }
         let fault = self.nemesis.choose();
-        self.trace.line(self.now, format_args!("nemesis {fault:?}"));
+        self.trace.record_event(self.now, format_args!("nemesis {fault:?}"));
         let duration = self.nemesis.rng.random_range(100_000..900_000);
         let group = self.one_group();
-        self.install(fault, group, None, duration);
+        self.inject_fault(fault, group, None, duration);
         let pause = self.nemesis.rng.random_range(150_000..1_000_000);
         self.schedule(pause, Event::Strike);
     }
 
     /// The nodes that faults of a group are aimed at. Faults of other nodes would prove little.
-    pub(super) fn affected(&self, group: GroupId) -> Vec<usize> {
+    pub(super) fn fault_targets(&self, group: GroupId) -> Vec<usize> {
         let members = self.members(group);
         if members.len() < 3 { (0..self.nodes.len()).collect() } else { members }
     }
 
     /// Injects a fault into a group. A `target` takes the place of the leader and of a random node.
-    pub(super) fn install(
+    pub(super) fn inject_fault(
         &mut self,
         fault: Fault,
         group: GroupId,
@@ -119,7 +119,7 @@ impl World {
         duration: u64,
     ) {
         let everybody = 0..self.nodes.len();
-        let mut order = self.affected(group);
+        let mut order = self.fault_targets(group);
         order.shuffle(&mut self.nemesis.rng);
         order.retain(|node| Some(*node) != target);
         order.splice(..0, target);
@@ -201,7 +201,7 @@ impl World {
         }
     }
 
-    pub(super) fn undo(&mut self, fault: FaultId) {
+    pub(super) fn heal_fault(&mut self, fault: FaultId) {
         if self.nemesis.retired {
             return;
         }
@@ -216,13 +216,13 @@ impl World {
             }
             FaultId::Storm => self.network.storm_ends(),
         }
-        self.trace.line(self.now, format_args!("undone {fault:?}"));
+        self.trace.record_event(self.now, format_args!("undone {fault:?}"));
     }
 
     /// Ends the safety phase: heals all faults, and injects no further ones.
-    pub(super) fn heal(&mut self) {
-        self.trace.line(self.now, format_args!("heal"));
-        self.trace.explain(self.now, format_args!("all faults end"));
+    pub(super) fn heal_all(&mut self) {
+        self.trace.record_event(self.now, format_args!("heal"));
+        self.trace.record_explanation(self.now, format_args!("all faults end"));
         self.nemesis.retired = true;
         self.network.become_calm();
         for node in 0..self.nodes.len() {
@@ -241,7 +241,7 @@ impl World {
     /// The leader of a group with the highest term, from 0.
     pub(super) fn leader(&self, group: GroupId) -> Option<usize> {
         let leads = |node: usize| {
-            let replica = &self.running(ReplicaId { node, group })?.replica;
+            let replica = &self.running_replica(ReplicaId { node, group })?.replica;
             (replica.role() == Role::Leader).then(|| (replica.term(), node))
         };
         (0..self.nodes.len()).filter_map(leads).max().map(|(_, node)| node)

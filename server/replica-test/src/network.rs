@@ -103,7 +103,7 @@ impl Network {
     }
 
     /// Whether a copy that is due really arrives.
-    pub(super) fn arrives(
+    pub(super) fn admit_arrival(
         &mut self,
         flight: Flight,
         from: usize,
@@ -123,7 +123,7 @@ impl Network {
     }
 
     /// Whether two nodes can talk to each other.
-    pub(super) fn connects(&self, one: usize, other: usize) -> bool {
+    pub(super) fn are_connected(&self, one: usize, other: usize) -> bool {
         !self.cut[one * self.nodes + other] && !self.cut[other * self.nodes + one]
     }
 
@@ -162,7 +162,11 @@ impl Network {
     }
 
     /// Holds new messages on these directed links (from, to) back until this time.
-    pub(super) fn hold(&mut self, links: impl Iterator<Item = (usize, usize)>, until: u64) {
+    pub(super) fn hold_messages(
+        &mut self,
+        links: impl Iterator<Item = (usize, usize)>,
+        until: u64,
+    ) {
         for (from, to) in links {
             self.held_until[from * self.nodes + to] = until;
         }

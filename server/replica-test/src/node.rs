@@ -187,7 +187,7 @@ impl Node {
 
     /// Creates the replica of a group in its first configuration, which is empty if the node will
     /// be added later.
-    pub(super) fn host(&mut self, group: GroupId, first: &Configuration) {
+    pub(super) fn create_replica(&mut self, group: GroupId, first: &Configuration) {
         let mode = match self.bug {
             Some(Bug::MissingFsync) => SyncMode::NoSync,
             Some(Bug::VolatileLog) => SyncMode::Volatile,
@@ -204,12 +204,12 @@ impl Node {
         let fresh = Node::new(self.id, self.settings, first, true, self.seed, self.bug);
         *self = Node { boot: self.boot, lives: self.lives + 1, ..fresh };
         for group in &first.groups {
-            self.host(GroupId(group.id), &Configuration::default());
+            self.create_replica(GroupId(group.id), &Configuration::default());
         }
     }
 
     /// Starts a new process. Its replicas are started separately.
-    pub(super) fn begin(&mut self, settings: NodeSettings, first: &ShardMap) {
+    pub(super) fn start_process(&mut self, settings: NodeSettings, first: &ShardMap) {
         self.boot += 1;
         self.is_up = true;
         self.settings = settings;
@@ -273,7 +273,7 @@ impl Node {
         let mut log_store = self.layers.log_store(log_store);
         let mut replica = Replica::new(config, log_store.load(group)?, &state)?;
         if replica.is_under_repair() {
-            let mut fragments = log_store.fragments([(group, replica.committed())].into());
+            let mut fragments = log_store.fragments([(group, replica.commit_index())].into());
             replica.add_fragments(fragments.remove(&group).unwrap_or_default());
         }
         hosted.running = Some(Running {
@@ -291,7 +291,7 @@ impl Node {
             awake: false,
             requests: BTreeMap::new(),
             request_last: 0,
-            log: hosted.disk.durable().clone(),
+            log: hosted.disk.durable_log().clone(),
         });
         Ok(())
     }
@@ -314,7 +314,7 @@ impl HostedReplica {
 
     /// Whether its disk lacks the state, or entries of the log.
     pub(super) fn is_under_repair(&self) -> bool {
-        let is_behind = self.states.flushed.applied().index < self.disk.base().index;
+        let is_behind = self.states.flushed.applied().index < self.disk.log_base().index;
         self.disk.is_under_repair() || self.states.is_damaged || is_behind
     }
 
@@ -327,7 +327,7 @@ impl HostedReplica {
     }
 
     /// The last snapshot to which the state was switched.
-    pub(super) fn installed(&self) -> Option<LogPosition> {
+    pub(super) fn installed_snapshot(&self) -> Option<LogPosition> {
         self.states.flushed.installed_position()
     }
 
@@ -343,13 +343,13 @@ impl HostedReplica {
 
     /// Whether a restart would find a state that is older than the log.
     pub(super) fn state_is_stale(&self) -> bool {
-        self.states.flushed.applied().index.0 < self.disk.durable().len()
+        self.states.flushed.applied().index.0 < self.disk.durable_log().len()
     }
 }
 
 impl Running {
     /// A new request id of this process.
-    pub(super) fn request(&mut self, ticket: Ticket) -> RequestId {
+    pub(super) fn register_request(&mut self, ticket: Ticket) -> RequestId {
         self.request_last += 1;
         let request = RequestId(self.request_last);
         self.requests.insert(request, ticket);

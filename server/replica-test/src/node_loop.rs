@@ -29,13 +29,13 @@ impl World {
         let target = &mut self.nodes[node];
         let settings = settings(&self.setup, node, target.boot);
         let changed = target.boot > 0 && settings != target.settings;
-        target.begin(settings, &self.first_map);
+        target.start_process(settings, &self.first_map);
         if target.boot > 1 {
             self.coverage.count(Counter::Restarts);
             self.coverage.add(Counter::SettingsChanged, u64::from(changed));
         }
-        self.trace.line(self.now, format_args!("n{} starts", node + 1));
-        self.trace.explain(self.now, format_args!("n{} starts", node + 1));
+        self.trace.record_event(self.now, format_args!("n{} starts", node + 1));
+        self.trace.record_explanation(self.now, format_args!("n{} starts", node + 1));
         let groups: Vec<GroupId> = self.nodes[node].hosted.keys().copied().collect();
         for group in groups {
             self.start_replica(ReplicaId { node, group });
@@ -48,13 +48,14 @@ impl World {
     pub(super) fn start_replica(&mut self, at: ReplicaId) {
         let Some(hosted) = self.hosted_mut(at) else { return };
         let stale = hosted.state_is_stale();
-        let installed = hosted.installed().map_or(0, |position| position.index.0);
-        let is_behind = hosted.disk.durable().len() < installed;
+        let installed = hosted.installed_snapshot().map_or(0, |position| position.index.0);
+        let is_behind = hosted.disk.durable_log().len() < installed;
         let logger = self.logger.clone();
-        let started = self.guarded(at.node, |world| world.nodes[at.node].start(at.group, &logger));
+        let started =
+            self.catch_panic(at.node, |world| world.nodes[at.node].start(at.group, &logger));
         if let Some(Err(error)) = &started {
             let node = self.nodes[at.node].id.0;
-            self.found(Violation::Recovery { node, message: error.to_string() });
+            self.report_violation(Violation::Recovery { node, message: error.to_string() });
         }
         if !matches!(started, Some(Ok(()))) {
             return;
@@ -63,12 +64,13 @@ impl World {
             self.coverage.add(Counter::StaleStates, u64::from(stale));
         }
         self.coverage.add(Counter::LogResets, u64::from(is_behind));
-        let (id, term) = (self.nodes[at.node].id, self.running(at).map(|it| it.replica.term()));
+        let (id, term) =
+            (self.nodes[at.node].id, self.running_replica(at).map(|it| it.replica.term()));
         if let Some(term) = term {
-            let result = self.group_mut(at.group).watch.restarted(id, term);
+            let result = self.group_mut(at.group).watch.on_restarted(id, term);
             self.must_hold(result);
         }
-        self.sense(at, ReplicaEvent::Start);
+        self.report_replica_event(at, ReplicaEvent::Start);
         self.wake_soon(at);
     }
 
@@ -91,11 +93,11 @@ impl World {
             Crash::PowerLoss => (Counter::PowerLosses, "loses power"),
         };
         self.coverage.count(counter);
-        self.trace.explain(self.now, format_args!("n{} {event}", node + 1));
-        self.trace.line(self.now, format_args!("n{} down {crash:?} lost {lost}", node + 1));
+        self.trace.record_explanation(self.now, format_args!("n{} {event}", node + 1));
+        self.trace.record_event(self.now, format_args!("n{} down {crash:?} lost {lost}", node + 1));
         for group in Vec::from_iter(self.nodes[node].hosted.keys().copied()) {
             self.tear_write(ReplicaId { node, group });
-            self.sense(ReplicaId { node, group }, ReplicaEvent::Crash);
+            self.report_replica_event(ReplicaId { node, group }, ReplicaEvent::Crash);
         }
     }
 
@@ -131,7 +133,7 @@ impl World {
             let waits = |replica: &Replica| {
                 replica.role() != Role::Leader && (tick == 0 || replica.election_elapsed() > 0)
             };
-            if !self.running(at).is_some_and(|running| waits(&running.replica)) {
+            if !self.running_replica(at).is_some_and(|running| waits(&running.replica)) {
                 return;
             }
             self.step(at, Input::Tick);
@@ -166,7 +168,7 @@ impl World {
             return;
         }
         self.coverage.count(Counter::LogReads);
-        let told = self.guarded(at.node, |world| {
+        let told = self.catch_panic(at.node, |world| {
             let hosted = world.hosted_mut(at)?;
             let entries = hosted.disk.read(first);
             hosted.running.as_mut()?.replica.end_log_read(first, entries);
@@ -177,9 +179,9 @@ impl World {
         }
     }
 
-    pub(super) fn message(&mut self, from: usize, to: ReplicaId, message: Message) {
+    pub(super) fn deliver_message(&mut self, from: usize, to: ReplicaId, message: Message) {
         let heard = DisplayMessage(&message);
-        self.trace.line(self.now, format_args!("{to} hears n{} {heard}", from + 1));
+        self.trace.record_event(self.now, format_args!("{to} hears n{} {heard}", from + 1));
         self.step(to, Input::Message(message));
     }
 
@@ -189,7 +191,7 @@ impl World {
         }
         let Some(hosted) = self.hosted_mut(at) else { return };
         let number = hosted.disk.finish_write();
-        self.trace.line(self.now, format_args!("{at} wrote {number}"));
+        self.trace.record_event(self.now, format_args!("{at} wrote {number}"));
         self.step(at, Input::Persisted(number));
         self.write_soon(at);
     }
@@ -207,28 +209,28 @@ impl World {
         };
         let applied = running.machine.apply(&entries);
         for entry in &entries {
-            let result = self.group_mut(at.group).watch.applies(id, entry);
+            let result = self.group_mut(at.group).watch.on_apply(id, entry);
             self.must_hold(result);
         }
         match applied {
             Ok(Applied { entries, leases, events: _ }) => {
                 self.see_state(at, &leases);
-                self.trace.line(self.now, format_args!("{at} applied {last}"));
+                self.trace.record_event(self.now, format_args!("{at} applied {last}"));
                 self.step(at, Input::Applied { index: last, entries, leases });
                 self.apply_soon(at);
             }
             Err(error) => {
-                self.found(Violation::Crash { node: id.0, message: error.to_string() });
+                self.report_violation(Violation::Crash { node: id.0, message: error.to_string() });
             }
         }
     }
 
     /// Performs the effects of a replica.
-    pub(super) fn wake(&mut self, at: ReplicaId, boot: u64) {
+    pub(super) fn perform_effects(&mut self, at: ReplicaId, boot: u64) {
         if !self.can_act(at, boot, Event::Wake { at, boot }) {
             return;
         }
-        let effects = self.guarded(at.node, |world| {
+        let effects = self.catch_panic(at.node, |world| {
             let running = world.running_mut(at)?;
             running.awake = false;
             let effects = running.layer.take_effects(&mut running.replica);
@@ -241,7 +243,7 @@ impl World {
             }
             self.sense_effects(at, &effects);
             self.perform(at, effects);
-            self.look(at);
+            self.check_invariants(at);
         }
     }
 
@@ -277,7 +279,7 @@ impl World {
                 let is_private = running.replica.role() == Role::Leader
                     && running.replica.term() > hosted.disk.term();
                 if !is_private {
-                    result = group.watch.appended(id, &running.log, first.index);
+                    result = group.watch.on_appended(id, &running.log, first.index);
                 }
             }
             hosted.disk.queue(batch, reset.map(|(_, digest)| digest), self.now);
@@ -285,10 +287,10 @@ impl World {
         }
         self.write_soon(at);
         for message in messages {
-            let result = self.group_mut(at.group).watch.sent(&message);
+            let result = self.group_mut(at.group).watch.on_sent(&message);
             self.must_hold(result);
             let to = message.to as usize - 1;
-            if let [Some(first), second] = self.flights(at.node, &message) {
+            if let [Some(first), second] = self.arriving_copies(at.node, &message) {
                 if let Some(second) = second {
                     let message = Box::new(message.clone());
                     self.send(at, to, second, message);
@@ -310,7 +312,7 @@ impl World {
                 let Some(received) = wanted else {
                     let at = install.position.index;
                     let message = format!("a snapshot at {at} is to be installed, but is not here");
-                    return self.found(Violation::Crash { node: id.0, message });
+                    return self.report_violation(Violation::Crash { node: id.0, message });
                 };
                 running.install = Some((install, received));
             }
@@ -323,7 +325,7 @@ impl World {
             self.answer_read(at, request);
         }
         for (request, reply) in replies {
-            self.answer(at, request, reply);
+            self.handle_reply(at, request, reply);
         }
     }
 
@@ -336,7 +338,7 @@ impl World {
 
     pub(super) fn step(&mut self, at: ReplicaId, input: Input) {
         self.sense_input(at, &input);
-        let stepped = self.guarded(at.node, |world| {
+        let stepped = self.catch_panic(at.node, |world| {
             let running = world.running_mut(at)?;
             running.layer.step(&mut running.replica, input);
             Some(())

@@ -15,7 +15,7 @@ use super::world::World;
 
 impl World {
     /// Passes the state of the replica to the invariants.
-    pub(super) fn look(&mut self, at: ReplicaId) {
+    pub(super) fn check_invariants(&mut self, at: ReplicaId) {
         let target = &mut self.nodes[at.node];
         let hosted = target.hosted.get_mut(&at.group);
         let group = self.groups.get_mut(&at.group);
@@ -28,20 +28,21 @@ impl World {
             id: target.id,
             role: *role,
             term: replica.term(),
-            committed: replica.committed(),
-            applied: machine.machine().applied().index,
+            committed: replica.commit_index(),
+            applied: machine.machine().last_applied().index,
             log,
             newly_elected,
         };
         let has_new_role = before != view.role;
         if has_new_role {
             let (role, term) = (view.role.name(), view.term);
-            self.trace.line(self.now, format_args!("{at} {role} of {term}"));
+            self.trace.record_event(self.now, format_args!("{at} {role} of {term}"));
         }
         if newly_elected {
-            self.trace.explain(self.now, format_args!("{at:#} leads in term {}", view.term));
+            self.trace
+                .record_explanation(self.now, format_args!("{at:#} leads in term {}", view.term));
         }
-        let result = group.watch.stepped(view);
+        let result = group.watch.on_step(view);
         if newly_elected && self.last_leader.insert(at.group, at.node) != Some(at.node) {
             self.coverage.count(Counter::LeaderChanges);
         }
@@ -57,7 +58,7 @@ impl World {
         let running = hosted.and_then(|it| it.running.as_ref());
         let (Some(running), Some(group)) = (running, group) else { return };
         let machine = running.machine.machine();
-        let index = machine.applied().index;
+        let index = machine.last_applied().index;
         if index.0.is_multiple_of(stride) {
             let result = group.watch.has_state(id, index, machine.store());
             self.must_hold(result);
@@ -65,14 +66,14 @@ impl World {
         for change in leases {
             if let LeaseChange::Ended { id } = change {
                 self.coverage.count(Counter::LeasesEnded);
-                let result = self.lease_kept.ended(*id, self.now);
+                let result = self.lease_kept.on_ended(*id, self.now);
                 self.must_hold(result);
             }
         }
     }
 
     /// Runs code of the store, and reports a panic as a violation.
-    pub(super) fn guarded<T>(
+    pub(super) fn catch_panic<T>(
         &mut self,
         node: usize,
         action: impl FnOnce(&mut World) -> T,
@@ -85,7 +86,7 @@ impl World {
                     .cloned()
                     .or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()))
                     .unwrap_or_else(|| "a panic without a message".to_owned());
-                self.found(Violation::Crash { node: self.nodes[node].id.0, message });
+                self.report_violation(Violation::Crash { node: self.nodes[node].id.0, message });
                 None
             }
         }
@@ -95,14 +96,14 @@ impl World {
         if let Err(violation) = result
             && self.options.checks == Checks::All
         {
-            self.found(Violation::Invariant(violation));
+            self.report_violation(Violation::Invariant(violation));
         }
     }
 
     /// Ends the run with a violation, unless it already has one. With [`Checks::History`] a broken
     /// node stays down, and clients continue.
-    pub(super) fn found(&mut self, violation: Violation) {
-        self.trace.line(self.now, format_args!("found {violation}"));
+    pub(super) fn report_violation(&mut self, violation: Violation) {
+        self.trace.record_event(self.now, format_args!("found {violation}"));
         if self.options.checks == Checks::History {
             if let Violation::Crash { node, .. } | Violation::Recovery { node, .. } = violation {
                 let node = &mut self.nodes[node as usize - 1];

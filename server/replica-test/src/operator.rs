@@ -91,7 +91,7 @@ impl Operator {
 
 impl World {
     /// Executes a task, and schedules the next one until the heal.
-    pub(super) fn operate(&mut self) {
+    pub(super) fn run_operator_task(&mut self) {
         if self.healed_at.is_some() {
             return;
         }
@@ -114,11 +114,11 @@ impl World {
         let able = self.nodes.iter().filter(|node| node.hosted.contains_key(&group));
         let able = able.map(|node| node.id).collect();
         if let Some(task) = self.operator.choose(configuration, able, &others) {
-            self.execute(group, task);
+            self.execute_task(group, task);
         }
     }
 
-    pub(super) fn execute(&mut self, group: GroupId, task: Task) {
+    pub(super) fn execute_task(&mut self, group: GroupId, task: Task) {
         if let Task::Wipe(node) = task {
             // The node may be a founder of a group that is being added.
             if !self.is_still_member(node) && self.resharding_left().is_empty() {
@@ -143,7 +143,7 @@ impl World {
         let mut replicas = others.flat_map(|node| node.hosted.iter().map(|it| (node.id, it)));
         replicas.any(|(id, (group, hosted))| {
             let may_forget = self.groups.get(group).is_some_and(|Group { latest, .. }| {
-                latest.1.voters.contains(&id.0) && hosted.disk.committed() < latest.0
+                latest.1.voters.contains(&id.0) && hosted.disk.commit_index() < latest.0
             });
             let counts = |it: &Running| it.replica.configuration().members().contains(&removed);
             may_forget || hosted.running.as_ref().is_some_and(counts)
@@ -169,8 +169,8 @@ impl World {
         input: impl FnOnce(RequestId) -> Input,
     ) {
         let Some(running) = self.running_mut(at) else { return };
-        let request = running.request(Ticket::Operator);
-        self.trace.line(self.now, format_args!("operator at {at} {description:?}"));
+        let request = running.register_request(Ticket::Operator);
+        self.trace.record_event(self.now, format_args!("operator at {at} {description:?}"));
         self.step(at, input(request));
     }
 
@@ -201,8 +201,9 @@ impl World {
                 continue;
             }
             let old = std::mem::replace(latest, (entry.index, new.clone())).1;
-            self.trace.line(self.now, format_args!("members {} {new:?}", group.0));
-            self.trace.explain(self.now, format_args!("group {} has {}", group.0, Roles(new)));
+            self.trace.record_event(self.now, format_args!("members {} {new:?}", group.0));
+            self.trace
+                .record_explanation(self.now, format_args!("group {} has {}", group.0, Roles(new)));
             let count = |nodes: &[u64], before: &[u64]| {
                 nodes.iter().filter(|node| !before.contains(node)).count() as u64
             };
@@ -233,7 +234,7 @@ impl World {
 
     /// Gives a new disk to a node that is not a member, and restarts it later.
     fn wipe(&mut self, node: usize) {
-        self.trace.line(self.now, format_args!("operator wipes n{}", node + 1));
+        self.trace.record_event(self.now, format_args!("operator wipes n{}", node + 1));
         self.coverage.count(Counter::Wipes);
         self.lose_data(node);
         let later = self.operator.rng.random_range(1_000..300_000);
@@ -243,20 +244,20 @@ impl World {
     /// Deletes all data on a node's disks.
     pub(super) fn lose_data(&mut self, node: usize) {
         self.crash_node(node, Crash::PowerLoss);
-        self.trace.explain(self.now, format_args!("n{} gets an empty disk", node + 1));
+        self.trace.record_explanation(self.now, format_args!("n{} gets an empty disk", node + 1));
         self.nodes[node].wipe(&self.first_map);
         for group in self.groups.values_mut() {
-            group.watch.wiped(self.nodes[node].id);
+            group.watch.on_wiped(self.nodes[node].id);
         }
     }
 
     /// Whether no task is in progress.
     pub(super) fn is_settled(&self) -> bool {
-        self.unsettled().is_empty()
+        self.describe_pending_tasks().is_empty()
     }
 
     /// Describes the tasks in progress.
-    pub(super) fn unsettled(&self) -> Vec<String> {
+    pub(super) fn describe_pending_tasks(&self) -> Vec<String> {
         let mut left = self.resharding_left();
         left.extend(
             self.replacement.as_ref().map(|it| format!("node {} is not replaced", it.node + 1)),
@@ -264,7 +265,7 @@ impl World {
         for group in self.living_groups() {
             let id = group.0;
             let leader = self.leader(group).map(|node| ReplicaId { node, group });
-            let Some(running) = leader.and_then(|at| self.running(at)) else {
+            let Some(running) = leader.and_then(|at| self.running_replica(at)) else {
                 left.push(format!("group {id} has no leader"));
                 continue;
             };
@@ -284,7 +285,7 @@ impl World {
                     ));
                 }
             }
-            let lags = running.replica.lags();
+            let lags = running.replica.follower_lags();
             if let Some((node, entries)) = lags.iter().find(|(_, lag)| **lag > LAG_MAX) {
                 left.push(format!("node {node} lacks {entries} entries of group {id}"));
             }

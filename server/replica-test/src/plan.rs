@@ -90,12 +90,12 @@ listed! {
 
 impl Action {
     /// Whether it has a duration.
-    pub(super) fn lasts(self) -> bool {
+    pub(super) fn has_duration(self) -> bool {
         (self as usize) < Self::TimeOut as usize
     }
 
     /// Its effect on a node, in words. Crashes and changes of members are reported when they happen instead.
-    pub(super) fn effect(self) -> Option<&'static str> {
+    pub(super) fn describe_effect(self) -> Option<&'static str> {
         Some(match self {
             Action::Isolate => "is isolated",
             Action::Congest => "gets messages late and then none",

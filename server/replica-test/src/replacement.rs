@@ -40,11 +40,11 @@ impl World {
     pub(super) fn lose_disk(&mut self) {
         let members = self.members(GroupId(0));
         let Some(&node) = members.choose(&mut self.operator.rng) else { return };
-        self.trace.line(self.now, format_args!("n{} loses its disk", node + 1));
+        self.trace.record_event(self.now, format_args!("n{} loses its disk", node + 1));
         self.coverage.count(Counter::DisksLost);
         let id = self.nodes[node].id;
         for (group, hosted) in &self.nodes[node].hosted {
-            self.lost_logs.insert((id, *group), hosted.disk.durable().clone());
+            self.lost_logs.insert((id, *group), hosted.disk.durable_log().clone());
         }
         self.lose_data(node);
         self.replacement = Some(Replacement { node, removed: BTreeSet::new() });
@@ -93,7 +93,7 @@ impl World {
             // Another group may still be created with the old member.
             return self.schedule(PAUSE, Event::ReplaceNode { node });
         }
-        self.trace.line(self.now, format_args!("n{} is replaced", node + 1));
+        self.trace.record_event(self.now, format_args!("n{} is replaced", node + 1));
         self.coverage.count(Counter::NodesReplaced);
         self.replacement = None;
     }

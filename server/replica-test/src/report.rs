@@ -111,7 +111,7 @@ pub struct SimulationReport {
 
 impl SimulationReport {
     pub(super) fn verdict(&self) -> Verdict {
-        verdict(self.violation.as_ref(), self.coverage.completed())
+        verdict(self.violation.as_ref(), self.coverage.completed_operations())
     }
 }
 

@@ -58,7 +58,7 @@ pub(super) struct ClientTicket {
 
 impl World {
     /// A client's request arrives.
-    pub(super) fn request(&mut self, node: usize, request: Request) {
+    pub(super) fn handle_request(&mut self, node: usize, request: Request) {
         let Request { client, attempt, .. } = request;
         let target = &self.nodes[node];
         if target.paused_until > self.now {
@@ -73,12 +73,12 @@ impl World {
         let operations = Arc::clone(&target.operations);
         let shards = target.view.get();
         let wire = self.wire(&request, &shards);
-        let (group, ask) = match operations.ask(&wire) {
+        let (group, ask) = match operations.to_node_request(&wire) {
             Ok(asked) => asked,
             Err(refusal) => return self.respond(node, client, attempt, meaning(*refusal)),
         };
         let ticket = ClientTicket { client, attempt, request: wire, query: None };
-        if !self.ask(ReplicaId { node, group }, ask, |query| {
+        if !self.submit_to_replica(ReplicaId { node, group }, ask, |query| {
             Ticket::Client(Box::new(ClientTicket { query, ..ticket }))
         }) {
             self.respond(node, client, attempt, Response::Refused(None));
@@ -86,7 +86,7 @@ impl World {
     }
 
     /// Passes a request to a replica. Returns false if there is none.
-    pub(super) fn ask(
+    pub(super) fn submit_to_replica(
         &mut self,
         at: ReplicaId,
         ask: Ask,
@@ -94,12 +94,14 @@ impl World {
     ) -> bool {
         let Some(running) = self.running_mut(at) else { return false };
         let input = match ask {
-            Ask::Write(command) => Input::Write { request: running.request(ticket(None)), command },
+            Ask::Write(command) => {
+                Input::Write { request: running.register_request(ticket(None)), command }
+            }
             Ask::Read(query) | Ask::ReadLocal(query) => {
-                Input::Read { request: running.request(ticket(Some(query))) }
+                Input::Read { request: running.register_request(ticket(Some(query))) }
             }
             Ask::KeepAlive { lease } => {
-                Input::KeepAlive { request: running.request(ticket(None)), lease }
+                Input::KeepAlive { request: running.register_request(ticket(None)), lease }
             }
         };
         self.step(at, input);
@@ -136,13 +138,13 @@ impl World {
                 GetRequest { context, key, mode: ReadMode::Linearizable.into() }.into()
             }
             Function::Write(value) => {
-                PutRequest { context, key, value: self.value(value), lease: 0 }.into()
+                PutRequest { context, key, value: self.padded_value(value), lease: 0 }.into()
             }
             Function::Cas(expected, value) => CompareAndSetRequest {
                 context,
                 key,
-                expected: Some(self.value(expected)),
-                value: self.value(value),
+                expected: Some(self.padded_value(expected)),
+                value: self.padded_value(value),
             }
             .into(),
             Function::Grant(ttl_ms) => GrantLeaseRequest { context, ttl_ms }.into(),
@@ -165,7 +167,8 @@ impl World {
             (Ok(reply), Ticket::Client(ticket)) => {
                 let ClientTicket { client, attempt, request, .. } = *ticket;
                 let operations = Arc::clone(&self.nodes[at.node].operations);
-                let response = operations.found(&request, at.group, term, reply, revision);
+                let response =
+                    operations.translate_query_reply(&request, at.group, term, reply, revision);
                 self.respond(at.node, client, attempt, meaning(response));
             }
             (Ok(reply), Ticket::Coordinator { task, turn, .. }) => {
@@ -177,12 +180,12 @@ impl World {
             (Ok(_), Ticket::Operator | Ticket::Unneeded) => {}
             (Err(error), _) => {
                 let node = self.nodes[at.node].id.0;
-                self.found(Violation::Crash { node, message: error.to_string() });
+                self.report_violation(Violation::Crash { node, message: error.to_string() });
             }
         }
     }
 
-    pub(super) fn answer(&mut self, at: ReplicaId, request: RequestId, reply: Reply) {
+    pub(super) fn handle_reply(&mut self, at: ReplicaId, request: RequestId, reply: Reply) {
         if let Reply::Applied { outcome, .. } = &reply {
             self.see_acknowledgement(at, outcome);
         }
@@ -192,7 +195,7 @@ impl World {
             Some(Ticket::Client(ticket)) => {
                 let ClientTicket { client, attempt, request, .. } = *ticket;
                 let operations = Arc::clone(&self.nodes[at.node].operations);
-                let response = operations.reply(&request, at.group, term, reply);
+                let response = operations.translate_reply(&request, at.group, term, reply);
                 self.respond(at.node, client, attempt, meaning(response));
             }
             Some(Ticket::Operator) => self.operator_answered(&reply),
@@ -213,14 +216,14 @@ impl World {
         }
         let lost = &self.lost_logs;
         let durable = self.nodes.iter().flat_map(|node| {
-            let log = node.hosted.get(&at.group).map(|it| it.disk.durable());
+            let log = node.hosted.get(&at.group).map(|it| it.disk.durable_log());
             let lost = lost.get(&(node.id, at.group));
             log.into_iter().chain(lost).map(|log| (node.id, log))
         });
         let configuration = running.replica.configuration();
         let watch = &self.groups[&at.group].watch;
         let index = LogIndex(outcome.revision);
-        let result = watch.acknowledged(index, &running.log, configuration, durable);
+        let result = watch.on_acknowledged(index, &running.log, configuration, durable);
         self.must_hold(result);
     }
 
@@ -231,7 +234,7 @@ impl World {
     }
 
     /// A stored value: a decimal number, padded with dots to its length.
-    pub(super) fn value(&self, number: u64) -> Bytes {
+    pub(super) fn padded_value(&self, number: u64) -> Bytes {
         let mut text = number.to_string();
         let dots = (self.value_bytes as usize).saturating_sub(text.len());
         text.extend(std::iter::repeat_n('.', dots));

@@ -127,7 +127,7 @@ impl fmt::Debug for Task {
 
 impl World {
     /// The leader of the first group takes the next step, if there is one.
-    pub(super) fn coordinate(&mut self) {
+    pub(super) fn advance_resharding(&mut self) {
         self.schedule(INTERVAL, Event::Coordinate);
         let first = GroupId(0);
         let nodes = &self.nodes;
@@ -136,8 +136,9 @@ impl World {
             node.is_up && node.boot == task.boot
         });
         for task in self.resharding.tasks.values() {
-            let replica =
-                self.running(ReplicaId { node: task.node, group: first }).map(|it| &it.replica);
+            let replica = self
+                .running_replica(ReplicaId { node: task.node, group: first })
+                .map(|it| &it.replica);
             task.cluster.exchange().leads = replica.is_some_and(|it| it.role() == Role::Leader);
         }
         let Some(leader) = self.leader(first) else { return };
@@ -167,7 +168,7 @@ impl World {
             if map.groups.len() < wanted && begins {
                 return begin(&way, &map, placement, &founders).await;
             }
-            Ok(way.view.learn(map)?)
+            Ok(way.view.update_if_newer(map)?)
         });
         self.resharding.task_last += 1;
         let number = self.resharding.task_last;
@@ -184,7 +185,7 @@ impl World {
             task.work.as_mut().poll(&mut Context::from_waker(Waker::noop()))
         {
             let (node, result) = (task.node + 1, result.map_err(|error| error.to_string()));
-            self.trace.line(self.now, format_args!("n{node} coordinated {result:?}"));
+            self.trace.record_event(self.now, format_args!("n{node} coordinated {result:?}"));
             self.coverage.count(Counter::MigrationSteps);
             self.resharding.tasks.remove(&number);
             return;
@@ -213,9 +214,13 @@ impl World {
         }
         self.schedule(PAUSE, Event::CoordinatorAsks { task: number, turn });
         let Some(leader) = self.leader(group) else { return };
-        if leader == node || self.network.connects(node, leader) {
+        if leader == node || self.network.are_connected(node, leader) {
             let at = ReplicaId { node: leader, group };
-            self.ask(at, ask, |query| Ticket::Coordinator { task: number, turn, query });
+            self.submit_to_replica(at, ask, |query| Ticket::Coordinator {
+                task: number,
+                turn,
+                query,
+            });
         }
     }
 

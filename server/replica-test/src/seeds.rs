@@ -118,7 +118,7 @@ pub fn first_violation(seeds: Range<u64>, options: &SimulationOptions) -> Option
 impl SeedsSummary {
     pub(super) fn verdict(&self) -> Verdict {
         let worst = self.first_findings.first().map(|finding| &finding.violation);
-        verdict(worst, self.coverage.completed())
+        verdict(worst, self.coverage.completed_operations())
     }
 }
 

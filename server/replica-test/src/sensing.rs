@@ -82,22 +82,22 @@ impl Sensor {
 
 impl World {
     /// Reports an event of a replica.
-    pub(super) fn sense(&mut self, at: ReplicaId, event: ReplicaEvent) {
+    pub(super) fn report_replica_event(&mut self, at: ReplicaId, event: ReplicaEvent) {
         self.signal(at, Signal::Event(event), None);
     }
 
     /// Reports an input before the replica gets it.
     pub(super) fn sense_input(&mut self, at: ReplicaId, input: &Input) {
         let event = self.steering.as_ref().and_then(|_| ReplicaEvent::of_input(input));
-        let Some((event, running)) = event.zip(self.running(at)) else { return };
-        let Input::Message(message) = input else { return self.sense(at, event) };
+        let Some((event, running)) = event.zip(self.running_replica(at)) else { return };
+        let Input::Message(message) = input else { return self.report_replica_event(at, event) };
         let (replica, members) = (&running.replica, running.replica.configuration());
         let mut voters = members.voters.iter().chain(&members.voters_outgoing);
         let index = message.index.max(message.get_snapshot().get_metadata().index);
         let facts = Facts::of_tests([
             (Condition::OlderTerm, message.term < replica.term().0),
             (Condition::NewerTerm, message.term > replica.term().0),
-            (Condition::OldIndex, (1..replica.committed().0).contains(&index)),
+            (Condition::OldIndex, (1..replica.commit_index().0).contains(&index)),
             (Condition::FromNonVoter, !voters.any(|voter| *voter == message.from)),
         ]);
         self.signal(at, Signal::Event(event), Some((NodeId(message.from), facts)));
@@ -105,7 +105,7 @@ impl World {
 
     /// Reports the effects of a replica before they are performed.
     pub(super) fn sense_effects(&mut self, at: ReplicaId, effects: &Effects) {
-        let log_end = self.running(at).map_or(0, |running| running.log.len());
+        let log_end = self.running_replica(at).map_or(0, |running| running.log.len());
         let Some(steering) = &mut self.steering else { return };
         let sensor = steering.sensors.entry(at).or_default();
         let entries = || effects.persist.iter().flat_map(|batch| &batch.entries);
@@ -124,7 +124,7 @@ impl World {
             (ReplicaEvent::ChangeCommitted, commits_change),
         ];
         for (event, _) in events.into_iter().filter(|(_, has_happened)| *has_happened) {
-            self.sense(at, event);
+            self.report_replica_event(at, event);
         }
     }
 
@@ -157,6 +157,6 @@ impl World {
         let facts = steering.sensors.entry(at).or_default().facts_at(signal, self.now);
         let facts = facts.with(of_message.unwrap_or_default());
         steering.behaviour.add(signal, facts, self.now);
-        self.trigger(at, signal, facts, sender.map(|node| node.0 as usize - 1));
+        self.trigger_rules(at, signal, facts, sender.map(|node| node.0 as usize - 1));
     }
 }

@@ -3,7 +3,7 @@
 use server::replica::CompactionConfig;
 
 use super::options::FaultIntensity;
-use super::streams::stream;
+use super::streams::rng_stream;
 use systems::setup::{Setup, SetupSpec, parameters};
 
 /// A parameter value that stands for no limit.
@@ -43,7 +43,7 @@ pub(super) struct NodeSettings {
 
 /// Draws a setup with which a correct store can work.
 pub(super) fn draw(seed: u64, spec: &SetupSpec, faults: FaultIntensity) -> Setup {
-    let mut setup = Setup::draw(PARAMETERS, spec, |name| stream(seed, name));
+    let mut setup = Setup::draw(PARAMETERS, spec, |name| rng_stream(seed, name));
     if faults == FaultIntensity::None {
         setup.set(&MEMBERS_CHANGE, 0);
         setup.set(&LOST_DISKS, 0);

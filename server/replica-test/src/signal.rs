@@ -175,7 +175,7 @@ impl ReplicaEvent {
 
 impl Signal {
     /// Its position among all signals.
-    pub(super) fn number(self) -> usize {
+    pub(super) fn index(self) -> usize {
         match self {
             Signal::Event(event) => event as usize,
             Signal::Enters(condition) => EVENTS + condition as usize,
@@ -217,17 +217,17 @@ impl Facts {
     }
 
     /// The position of each fact, ascending.
-    pub(super) fn numbers(self) -> impl Iterator<Item = usize> {
+    pub(super) fn indices(self) -> impl Iterator<Item = usize> {
         let rests = std::iter::successors(Some(self.0), |bits| Some(bits & bits.wrapping_sub(1)));
         rests.take_while(|bits| *bits != 0).map(|bits| bits.trailing_zeros() as usize)
     }
 
     pub(super) fn conditions(self) -> impl Iterator<Item = Condition> {
-        self.numbers().map_while(|number| Condition::ALL.get(number).copied())
+        self.indices().map_while(|number| Condition::ALL.get(number).copied())
     }
 
-    pub(super) fn recent(self) -> impl Iterator<Item = ReplicaEvent> {
-        Facts(self.0 >> CONDITIONS).numbers().map(|number| ReplicaEvent::ALL[number])
+    pub(super) fn recent_events(self) -> impl Iterator<Item = ReplicaEvent> {
+        Facts(self.0 >> CONDITIONS).indices().map(|number| ReplicaEvent::ALL[number])
     }
 }
 
@@ -237,11 +237,11 @@ mod tests {
 
     #[test]
     fn signals_and_facts_come_back_from_their_numbers() {
-        assert!((0..SIGNALS).all(|number| Signal::from_number(number).number() == number));
+        assert!((0..SIGNALS).all(|number| Signal::from_number(number).index() == number));
         let conditions = [Condition::Leader, Condition::FromNonVoter];
         let recent = [ReplicaEvent::PreVoteRequest, ReplicaEvent::StepDown];
         let facts = Facts::new(&conditions, &recent);
-        assert!(facts.conditions().eq(conditions) && facts.recent().eq(recent));
-        assert_eq!(facts.numbers().last(), Some(FACTS - 1));
+        assert!(facts.conditions().eq(conditions) && facts.recent_events().eq(recent));
+        assert_eq!(facts.indices().last(), Some(FACTS - 1));
     }
 }

@@ -45,7 +45,7 @@ impl World {
         let Some(hosted) = target.hosted.get_mut(&at.group) else { return };
         let first = hosted.first_configuration();
         let Some(running) = &mut hosted.running else { return };
-        let position = running.machine.machine().applied();
+        let position = running.machine.machine().last_applied();
         let digest = running.log.get(position.index.0);
         let work = running.machine.begin_snapshot(&first);
         running.begun = digest.map(|_| BegunSnapshot { position, work });
@@ -79,20 +79,21 @@ impl World {
         });
         let Some(newest) = taken else {
             self.coverage.count(Counter::SnapshotsFailed);
-            self.trace.explain(self.now, format_args!("{at:#} fails to take a snapshot"));
+            self.trace
+                .record_explanation(self.now, format_args!("{at:#} fails to take a snapshot"));
             return self.step(at, Input::SnapshotFailed);
         };
         // Taking it writes the state to disk too.
         hosted.flush();
         let (position, configuration) = (newest.position(), newest.configuration().clone());
-        self.trace.line(self.now, format_args!("{at} snapshot {}", position.index));
+        self.trace.record_event(self.now, format_args!("{at} snapshot {}", position.index));
         self.coverage.count(Counter::SnapshotsTaken);
         self.step(at, Input::SnapshotTaken { position, configuration });
     }
 
     /// Sends a snapshot for the replica: its files, then its message.
     pub(super) fn send_snapshot(&mut self, at: ReplicaId, send: SendSnapshot) {
-        let result = self.group_mut(at.group).watch.sent(&send.message);
+        let result = self.group_mut(at.group).watch.on_sent(&send.message);
         self.must_hold(result);
         self.coverage.count(Counter::SnapshotsSent);
         let boot = self.nodes[at.node].boot;
@@ -103,7 +104,7 @@ impl World {
         };
         let least = self.setup.get(&setup::SEND_MS) * 1_000;
         let transfer = least + self.disk_rng.random_range(1_000..80_000);
-        let [first, second] = self.flights(at.node, &send.message);
+        let [first, second] = self.arriving_copies(at.node, &send.message);
         if first.is_none() {
             self.coverage.count(Counter::SnapshotsLost);
             return self
@@ -125,7 +126,7 @@ impl World {
         at: ReplicaId,
         position: LogPosition,
     ) -> Option<Arc<dyn SnapshotSource>> {
-        let mut kept = self.running(at)?.snapshots.iter();
+        let mut kept = self.running_replica(at)?.snapshots.iter();
         kept.find(|kept| kept.position() == position).cloned()
     }
 
@@ -135,7 +136,7 @@ impl World {
         let at = ReplicaId { node: to, group };
         let arrives = lives == [self.nodes[from].lives, self.nodes[to].lives]
             && self.nodes[to].paused_until <= self.now
-            && self.network.arrives(flight, from, to, &mut self.coverage);
+            && self.network.admit_arrival(flight, from, to, &mut self.coverage);
         let running = self.running_mut(at).filter(|_| arrives);
         let received = running.and_then(|running| {
             let received = receive(&*snapshot, &*running.staging).ok()?;
@@ -143,7 +144,7 @@ impl World {
             Some(())
         });
         if received.is_some() {
-            self.message(from, at, *message);
+            self.deliver_message(from, at, *message);
         }
         // The answer may be lost.
         let (ok, delay) = match self.network.client_delay().filter(|_| received.is_some()) {
@@ -190,11 +191,11 @@ impl World {
         );
         if let Err(error) = running.machine.install(received) {
             let node = self.nodes[at.node].id.0;
-            return self.found(Violation::Crash { node, message: error.to_string() });
+            return self.report_violation(Violation::Crash { node, message: error.to_string() });
         }
         // The snapshots belong to the state that was replaced.
         running.snapshots.clear();
-        let position = running.machine.machine().applied();
+        let position = running.machine.machine().last_applied();
         let leases = running.machine.machine().living_leases().unwrap_or_default();
         hosted.flush();
         if moment == CRASH_AFTER {
@@ -202,8 +203,11 @@ impl World {
         }
         self.coverage.count(Counter::Installs);
         let index = position.index;
-        self.trace.line(self.now, format_args!("{at} installs {index}"));
-        self.trace.explain(self.now, format_args!("{at:#} installs a snapshot at entry {index}"));
+        self.trace.record_event(self.now, format_args!("{at} installs {index}"));
+        self.trace.record_explanation(
+            self.now,
+            format_args!("{at:#} installs a snapshot at entry {index}"),
+        );
         self.see_state(at, &[]);
         self.step(at, Input::Installed { position, leases });
         self.apply_soon(at);

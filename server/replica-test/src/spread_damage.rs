@@ -63,12 +63,12 @@ impl World {
     }
 
     /// Ends temporary damage, and restarts the nodes that wait for that.
-    pub(super) fn mend(&mut self, victims: &[ReplicaId]) {
+    pub(super) fn end_temporary_damage(&mut self, victims: &[ReplicaId]) {
         for at in victims {
             let Some(hosted) = self.hosted_mut(*at) else { continue };
-            hosted.states.mend();
+            hosted.states.end_damage();
             if hosted.running.as_ref().is_none_or(|running| running.replica.is_under_repair()) {
-                self.trace.line(self.now, format_args!("{at} is mended"));
+                self.trace.record_event(self.now, format_args!("{at} is mended"));
                 self.crash_node(at.node, Crash::Kill);
                 self.start_node(at.node);
             }
@@ -90,7 +90,7 @@ impl World {
             let Some(hosted) = self.hosted_mut(*at) else { continue };
             hosted.states.is_damaged = true;
             if is_lost || destroys {
-                hosted.states.lose();
+                hosted.states.delete_all();
             }
             if destroys && let Err(error) = hosted.disk.empty_log(at.group) {
                 self.cannot_start(at.node, &error);
@@ -104,13 +104,13 @@ impl World {
 
     /// Whether this is a voter whose state and log reach the base of each victim's log.
     fn has_all_before(&self, holder: ReplicaId, victims: &[ReplicaId]) -> bool {
-        let log = self.hosted(holder).disk.durable();
+        let log = self.hosted(holder).disk.durable_log();
         let has = |base: LogPosition| {
             log.covers(base.index.0)
                 || log.get(base.index.0).is_some_and(|entry| entry.term == base.term.0)
         };
         self.groups[&holder.group].latest.1.voters.contains(&self.nodes[holder.node].id.0)
-            && victims.iter().all(|victim| has(self.hosted(*victim).disk.base()))
+            && victims.iter().all(|victim| has(self.hosted(*victim).disk.log_base()))
     }
 
     fn damage_records(&mut self, members: &[ReplicaId]) {
@@ -133,13 +133,13 @@ impl World {
 
     fn current_logs(&self, members: &[ReplicaId]) -> Vec<CurrentLog> {
         let term_at = |at: ReplicaId, index: u64| {
-            self.hosted(at).disk.durable().get(index).map(|entry| entry.term)
+            self.hosted(at).disk.durable_log().get(index).map(|entry| entry.term)
         };
         let logs = members.iter().map(|at| {
             let hosted = self.hosted(*at);
-            let base = hosted.disk.base().index.0;
+            let base = hosted.disk.log_base().index.0;
             let applied = hosted.states.flushed.applied().index.0;
-            CurrentLog { at: *at, base, applied, last: hosted.disk.durable().len(), bad: None }
+            CurrentLog { at: *at, base, applied, last: hosted.disk.durable_log().len(), bad: None }
         });
         let mut logs: Vec<CurrentLog> = logs.collect();
         let newest = logs.iter().filter_map(|log| term_at(log.at, log.last)).max();
@@ -163,7 +163,7 @@ impl World {
             let Some(record) = bad else { continue };
             self.tell_of_damage(*at, "has a bad record");
             let Some(hosted) = self.hosted_mut(*at) else { continue };
-            if let Err(error) = hosted.disk.flip(at.group, record) {
+            if let Err(error) = hosted.disk.flip_bit(at.group, record) {
                 self.cannot_start(at.node, &error);
             }
         }
@@ -178,8 +178,8 @@ impl World {
     }
 
     fn tell_of_damage(&mut self, at: ReplicaId, what: &str) {
-        self.trace.line(self.now, format_args!("{at} {what}, with others"));
-        self.trace.explain(self.now, format_args!("{at:#} {what}"));
+        self.trace.record_event(self.now, format_args!("{at} {what}, with others"));
+        self.trace.record_explanation(self.now, format_args!("{at:#} {what}"));
         self.remember_log(at);
     }
 

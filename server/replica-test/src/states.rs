@@ -29,12 +29,12 @@ impl States {
     }
 
     /// Deletes the state, and those that are set aside.
-    pub(super) fn lose(&mut self) {
+    pub(super) fn delete_all(&mut self) {
         *self = States::new(&self.first);
     }
 
     /// Ends all damage, wherever the files are now.
-    pub(super) fn mend(&mut self) {
+    pub(super) fn end_damage(&mut self) {
         self.is_damaged = false;
         self.aside.iter_mut().for_each(|aside| aside.is_damaged = false);
     }
@@ -53,7 +53,7 @@ impl StateStores for States {
     }
 
     fn remove(&mut self, _group: GroupId) -> Result<(), StateStoreError> {
-        self.lose();
+        self.delete_all();
         Ok(())
     }
 

@@ -18,7 +18,7 @@ use super::operator::Task;
 use super::plan::{Action, Fate, MessageRule, Plan, Rule, Target};
 use super::sensing::Sensor;
 use super::signal::{Facts, ReplicaEvent, Signal};
-use super::streams::stream;
+use super::streams::rng_stream;
 use super::world::World;
 
 /// Minimum time between two actions of a rule (microseconds).
@@ -60,14 +60,14 @@ impl Steering {
             ActiveRule {
                 rule: rule.clone(),
                 guard: Facts::new(&rule.conditions, &rule.after),
-                rng: stream(plan.seed.into(), &format!("{rule:?} {copies}")),
+                rng: rng_stream(plan.seed.into(), &format!("{rule:?} {copies}")),
                 rests_until: 0,
             }
         };
         Steering {
             rules: plan.rules.iter().enumerate().map(activate).collect(),
             messages: plan.messages.clone(),
-            message_rng: stream(plan.seed.into(), "messages"),
+            message_rng: rng_stream(plan.seed.into(), "messages"),
             sensors: BTreeMap::new(),
             behaviour: Behaviour::default(),
         }
@@ -98,7 +98,7 @@ impl World {
     }
 
     /// Schedules the actions of the rules that wait for this signal.
-    pub(super) fn trigger(
+    pub(super) fn trigger_rules(
         &mut self,
         at: ReplicaId,
         signal: Signal,
@@ -123,12 +123,12 @@ impl World {
     }
 
     /// Performs the action of a rule, unless the faults have ended.
-    pub(super) fn act(&mut self, triggered: Triggered) {
+    pub(super) fn perform_rule_action(&mut self, triggered: Triggered) {
         if self.healed_at.is_some() {
             return;
         }
         let group = triggered.at.map_or_else(|| self.one_group(), |at| at.group);
-        let (mut members, leader) = (self.affected(group), self.leader(group));
+        let (mut members, leader) = (self.fault_targets(group), self.leader(group));
         let Some(steering) = &mut self.steering else { return };
         let active = &mut steering.rules[triggered.rule];
         let Rule { action, node: target, for_ms, .. } = active.rule;
@@ -145,12 +145,12 @@ impl World {
         if triggered.at.is_none() {
             self.schedule(rest, Event::Act(triggered));
         }
-        let length = action.lasts().then(|| format!(" for {} ms", duration / 1_000));
+        let length = action.has_duration().then(|| format!(" for {} ms", duration / 1_000));
         let length = length.unwrap_or_default();
         for at in nodes.into_iter().map(|node| ReplicaId { node, group }) {
-            self.trace.line(self.now, format_args!("nemesis {action:?} {at}{length}"));
-            if let Some(effect) = action.effect() {
-                self.trace.explain(self.now, format_args!("{at:#} {effect}{length}"));
+            self.trace.record_event(self.now, format_args!("nemesis {action:?} {at}{length}"));
+            if let Some(effect) = action.describe_effect() {
+                self.trace.record_explanation(self.now, format_args!("{at:#} {effect}{length}"));
             }
             self.act_on(at, action, duration);
         }
@@ -171,8 +171,12 @@ impl World {
             Action::Pause => Fault::Pause,
             Action::SlowDisk => Fault::SlowDisk,
             Action::SlowApply => Fault::SlowApply,
-            Action::DelayIncoming => return self.network.hold(everybody.map(|it| (it, node)), end),
-            Action::DelayOutgoing => return self.network.hold(everybody.map(|it| (node, it)), end),
+            Action::DelayIncoming => {
+                return self.network.hold_messages(everybody.map(|it| (it, node)), end);
+            }
+            Action::DelayOutgoing => {
+                return self.network.hold_messages(everybody.map(|it| (node, it)), end);
+            }
             Action::Kill => return self.restart(node, Crash::Kill, duration),
             Action::PowerLoss => return self.restart(node, Crash::PowerLoss, duration),
             Action::TimeOut => return self.time_out(at),
@@ -182,18 +186,22 @@ impl World {
             }
             Action::Transfer => {
                 let to = Some(node).filter(|_| self.leader(group) != Some(node));
-                return self.execute(group, Task::Transfer(to.map(|to| self.nodes[to].id)));
+                return self.execute_task(group, Task::Transfer(to.map(|to| self.nodes[to].id)));
             }
             Action::Snapshot => {
                 return self.ask_replica(at, &action, |request| Input::TakeSnapshot { request });
             }
             Action::ChangeMembers => return self.do_some_task(group),
         };
-        self.install(fault, group, Some(node), duration);
+        self.inject_fault(fault, group, Some(node), duration);
     }
 
     /// The copies of a message that will arrive, after the network and the rules for messages.
-    pub(super) fn flights(&mut self, from: usize, message: &Message) -> [Option<Flight>; 2] {
+    pub(super) fn arriving_copies(
+        &mut self,
+        from: usize,
+        message: &Message,
+    ) -> [Option<Flight>; 2] {
         let to = message.to as usize - 1;
         let mut flights = self.network.send(self.now, from, to, &mut self.coverage);
         let steering = self.steering.as_mut().filter(|_| self.healed_at.is_none());

@@ -9,7 +9,7 @@ use super::trace::StableHasher;
 
 /// The stream `name` of `seed`. Streams are independent, so a change in the clients does not affect
 /// the faults of a seed.
-pub(super) fn stream(seed: u64, name: &str) -> ChaCha8Rng {
+pub(super) fn rng_stream(seed: u64, name: &str) -> ChaCha8Rng {
     let mut hasher = StableHasher::default();
     hasher.write(name.as_bytes());
     let mut rng = ChaCha8Rng::seed_from_u64(seed);

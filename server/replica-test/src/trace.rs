@@ -62,7 +62,7 @@ impl Trace {
     }
 
     /// Records an event in words, for the explanation of a violation. It is no part of the trace.
-    pub(super) fn explain(&mut self, time: u64, event: std::fmt::Arguments<'_>) {
+    pub(super) fn record_explanation(&mut self, time: u64, event: std::fmt::Arguments<'_>) {
         if self.text.is_some() {
             self.last_events.push_back(format!("  {:>7.3} s  {event}", time as f64 / 1e6));
             self.last_events.drain(..self.last_events.len().saturating_sub(LAST_EVENTS_MAX));
@@ -70,7 +70,7 @@ impl Trace {
     }
 
     /// Records an event at `time` (virtual microseconds).
-    pub(super) fn line(&mut self, time: u64, what: std::fmt::Arguments<'_>) {
+    pub(super) fn record_event(&mut self, time: u64, what: std::fmt::Arguments<'_>) {
         self.line.clear();
         writeln!(self.line, "{time:>9} {what}").expect("a string takes every write");
         for word in self.line.as_bytes().chunks(8) {

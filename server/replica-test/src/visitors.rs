@@ -16,7 +16,7 @@ use super::world::World;
 const KEYS: std::ops::Range<u64> = 1_000..1_040;
 
 impl World {
-    pub(super) fn visit(&mut self) {
+    pub(super) fn send_visitor_request(&mut self) {
         let pause = 1_000_000 / self.setup.get(&setup::VISITORS).max(1);
         let pause = self.client_rng.random_range(pause / 2..=pause * 3 / 2);
         self.schedule(pause, Event::Visit);
@@ -34,11 +34,13 @@ impl World {
         let open = OpenSessionRequest { no_forward: true, session, group, map_version, step };
         let context = Some(RequestContext { session, sequence: 1, no_forward: true });
         self.value_last += 1;
-        let value = self.value(self.value_last);
+        let value = self.padded_value(self.value_last);
         let put = PutRequest { context, key, value, lease: 0 };
         for request in [Request::from(open), Request::from(put)] {
-            if let Ok((group, ask)) = self.nodes[leader].operations.ask(&request) {
-                self.ask(ReplicaId { node: leader, group }, ask, |_| Ticket::Unneeded);
+            if let Ok((group, ask)) = self.nodes[leader].operations.to_node_request(&request) {
+                self.submit_to_replica(ReplicaId { node: leader, group }, ask, |_| {
+                    Ticket::Unneeded
+                });
             }
         }
     }

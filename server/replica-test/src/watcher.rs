@@ -46,7 +46,7 @@ impl World {
                             own.next = batch.revision + 1;
                             self.coverage.add(Counter::ChangesWatched, batch.events.len() as u64);
                             for event in &batch.events {
-                                let result = own.seen.reported(event);
+                                let result = own.seen.on_reported(event);
                                 self.must_hold(result);
                             }
                         }
@@ -67,8 +67,8 @@ impl World {
             group: GroupId(0),
         };
         let boot = self.nodes[at.node].boot;
-        let Some(running) = self.running(at) else { return };
-        match running.machine.watches().watch(KeyRange::all(), own.next) {
+        let Some(running) = self.running_replica(at) else { return };
+        match running.machine.watch_hub().watch(KeyRange::all(), own.next) {
             Ok(watch) => own.watch = Some((at, boot, watch)),
             Err(error) => self.watch_ended(own, error),
         }

@@ -33,7 +33,7 @@ use super::report::{SimulationReport, Violation};
 use super::resharding::Resharding;
 use super::setup::{self, settings};
 use super::steering::Steering;
-use super::streams::stream;
+use super::streams::rng_stream;
 use super::trace::Trace;
 use super::watcher::Watcher;
 use systems::setup::Setup;
@@ -167,7 +167,7 @@ impl World {
         let operates = setup.get(&setup::MEMBERS_CHANGE) > 0;
         let count = voter_count + if operates { SPARES } else { 0 };
         let voters = (1..=voter_count).map(NodeId).collect();
-        let first_map = ShardMap::first(&voters, setup.get(&setup::GROUPS) as u32);
+        let first_map = ShardMap::initial(&voters, setup.get(&setup::GROUPS) as u32);
         let mut nodes: Vec<Node> = (0..count as usize)
             .map(|node| {
                 let settings = settings(&setup, node, 0);
@@ -180,9 +180,9 @@ impl World {
             let first = first_configuration(group);
             for node in &mut nodes {
                 if group.members.contains(&node.id.0) {
-                    node.host(GroupId(group.id), &first);
+                    node.create_replica(GroupId(group.id), &first);
                 } else if node.joins {
-                    node.host(GroupId(group.id), &Configuration::default());
+                    node.create_replica(GroupId(group.id), &Configuration::default());
                 }
             }
             groups.insert(GroupId(group.id), Group::new(first, nodes.len()));
@@ -208,9 +208,9 @@ impl World {
             process_last: clients.len() as u64 - 1,
             clients,
             holders: (0..LEASE_HOLDERS).map(|_| LeaseHolder::default()).collect(),
-            network: Network::new(count, stream(seed, "network"), options.faults),
-            nemesis: Nemesis::new(stream(seed, "nemesis")),
-            operator: Operator::new(stream(seed, "operator")),
+            network: Network::new(count, rng_stream(seed, "network"), options.faults),
+            nemesis: Nemesis::new(rng_stream(seed, "nemesis")),
+            operator: Operator::new(rng_stream(seed, "operator")),
             operates,
             steering: None,
             think_max: THINK_MAX,
@@ -221,17 +221,17 @@ impl World {
             replacement: None,
             map_version: 0,
             watchers: (0..WATCHERS).map(|_| Watcher::default()).collect(),
-            resharding: Resharding::new(stream(seed, "resharding")),
+            resharding: Resharding::new(rng_stream(seed, "resharding")),
             first_map,
             value_bytes: setup.get(&setup::VALUE_BYTES),
             coverage: Coverage::default(),
             trace: Trace::new(options.trace),
             history: Vec::new(),
             violation: None,
-            disk_rng: stream(seed, "disk"),
-            damage_rng: stream(seed, "damaged files"),
-            client_rng: stream(seed, "client"),
-            loop_rng: stream(seed, "loop"),
+            disk_rng: rng_stream(seed, "disk"),
+            damage_rng: rng_stream(seed, "damaged files"),
+            client_rng: rng_stream(seed, "client"),
+            loop_rng: rng_stream(seed, "loop"),
             logger: slog::Logger::root(slog::Discard, slog::o!()),
             value_last: 0,
             healed_at: None,
@@ -265,7 +265,7 @@ impl World {
             self.greet_others(node);
         }
         for client in 0..self.clients.len() {
-            self.think(client);
+            self.schedule_next_operation(client);
         }
         for holder in 0..self.holders.len() {
             let delay = self.client_rng.random_range(100_000..600_000);
@@ -331,14 +331,14 @@ impl World {
                     let jitter = self.nodes[to].backlog_jitter[from];
                     let delay = paused_until - self.now + jitter;
                     self.schedule(delay, Event::Arrive { from, to, group, lives, flight, message });
-                } else if self.network.arrives(flight, from, to, &mut self.coverage) {
-                    self.message(from, ReplicaId { node: to, group }, *message);
+                } else if self.network.admit_arrival(flight, from, to, &mut self.coverage) {
+                    self.deliver_message(from, ReplicaId { node: to, group }, *message);
                 }
             }
-            Event::Request { node, request } => self.request(node, request),
+            Event::Request { node, request } => self.handle_request(node, request),
             Event::Response { client, attempt, node, response } => {
                 match client.checked_sub(self.clients.len()) {
-                    None => self.response(client, attempt, node, response),
+                    None => self.handle_response(client, attempt, node, response),
                     Some(holder) => self.lease_response(holder, attempt, response),
                 }
             }
@@ -349,7 +349,7 @@ impl World {
             Event::TakeSnapshot { at, boot } => self.take_snapshot(at, boot),
             Event::FinishSnapshot { at, boot } => self.finish_snapshot(at, boot),
             Event::LogRead { at, boot, first } => self.log_read(at, boot, first),
-            Event::Wake { at, boot } => self.wake(at, boot),
+            Event::Wake { at, boot } => self.perform_effects(at, boot),
             Event::DiskDone { at, boot } => self.disk_done(at, boot),
             Event::ApplyDone { at, boot } => self.apply_done(at, boot),
             Event::FlushState { node } => {
@@ -360,19 +360,19 @@ impl World {
             Event::Client { client, attempt } => self.client_wakes(client, attempt),
             Event::LeaseHolder { holder, attempt } => self.lease_holder_wakes(holder, attempt),
             Event::Watch { watcher } => self.watcher_looks(watcher),
-            Event::Visit => self.visit(),
+            Event::Visit => self.send_visitor_request(),
             Event::FollowMap { node } => self.follow_map(node),
-            Event::Coordinate => self.coordinate(),
+            Event::Coordinate => self.advance_resharding(),
             Event::CoordinatorAsks { task, turn } => self.coordinator_asks(task, turn),
             Event::LoseDisk => self.lose_disk(),
-            Event::Damage(step) => self.damage(step),
+            Event::Damage(step) => self.run_damage_step(step),
             Event::ReplaceNode { node } => self.replace_node(node),
-            Event::Operate => self.operate(),
-            Event::Strike => self.strike(),
-            Event::Act(triggered) => self.act(triggered),
+            Event::Operate => self.run_operator_task(),
+            Event::Strike => self.inject_next_fault(),
+            Event::Act(triggered) => self.perform_rule_action(triggered),
             Event::Isolate { node, duration } => self.isolate(node, duration),
-            Event::Undo(fault) => self.undo(fault),
-            Event::Heal => self.heal(),
+            Event::Undo(fault) => self.heal_fault(fault),
+            Event::Heal => self.heal_all(),
         }
     }
 
@@ -390,7 +390,7 @@ impl World {
         self.nodes[at.node].hosted.get_mut(&at.group)
     }
 
-    pub(super) fn running(&self, at: ReplicaId) -> Option<&Running> {
+    pub(super) fn running_replica(&self, at: ReplicaId) -> Option<&Running> {
         self.nodes[at.node].hosted.get(&at.group)?.running.as_ref()
     }
 
@@ -415,7 +415,7 @@ impl World {
         node: usize,
     ) {
         let Client { process, key, .. } = self.clients[client];
-        self.trace.line(self.now, format_args!("p{process} {kind:?} {f} {key} {value}"));
+        self.trace.record_event(self.now, format_args!("p{process} {kind:?} {f} {key} {value}"));
         self.history.push(HistoryEvent {
             index: self.history.len() as u64,
             time: self.now * 1_000,
@@ -452,7 +452,7 @@ impl World {
             let summary = if waiting.is_empty() {
                 format!(
                     "{bound} ms after the heal this is not over: {}",
-                    self.unsettled().join("; ")
+                    self.describe_pending_tasks().join("; ")
                 )
             } else {
                 format!(
@@ -487,7 +487,7 @@ impl Group {
 /// The first configuration of a group in the first map.
 fn first_configuration(group: &ShardGroup) -> Configuration {
     let members = group.members.iter().map(|node| (NodeId(*node), address(*node)));
-    Configuration::first(&members.collect())
+    Configuration::initial(&members.collect())
 }
 
 /// The address of a node.

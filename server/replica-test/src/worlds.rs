@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use check::usage::{BadUsage, duration, no_planted_bugs, unknown};
+use check::usage::{BadUsage, duration, no_planted_bugs, unknown_name_error};
 use clap::Args;
 use planted_bugs::benchmark::further_arguments;
 use planted_bugs::{BUGS, Bug};
@@ -13,7 +13,7 @@ use systems::setup::SetupSpec;
 #[derive(Debug, Args)]
 pub struct SimulateArgs {
     /// Seeds, such as `7` or `0..1000`
-    #[arg(long, default_value = "0..1000", value_parser = seeds)]
+    #[arg(long, default_value = "0..1000", value_parser = parse_seeds)]
     pub seeds: Range<u64>,
     /// Nodes of each cluster; without it three or five, at random
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..=9))]
@@ -53,7 +53,7 @@ pub struct ModelCheckArgs {
 
 /// The value of `--bug`. Refuses it in a build without planted bugs, and bugs that simulated nodes
 /// do not know.
-pub fn bug(name: Option<&str>) -> Result<Option<Bug>, BadUsage> {
+pub fn parse_bug(name: Option<&str>) -> Result<Option<Bug>, BadUsage> {
     check_bug_of_process(name)?;
     let Some(name) = name else { return Ok(None) };
     Bug::from_name(name).map(Some).ok_or_else(|| {
@@ -73,10 +73,14 @@ pub fn check_bug_of_process(name: Option<&str>) -> Result<(), BadUsage> {
     }
     let further = further_arguments().map(|bug| bug.name);
     let names: Vec<&str> = BUGS.iter().map(|bug| bug.name()).chain(further).collect();
-    if names.contains(&name) { Ok(()) } else { Err(unknown("bug", name, names.into_iter())) }
+    if names.contains(&name) {
+        Ok(())
+    } else {
+        Err(unknown_name_error("bug", name, names.into_iter()))
+    }
 }
 
-pub(crate) fn seeds(text: &str) -> Result<Range<u64>, String> {
+pub(crate) fn parse_seeds(text: &str) -> Result<Range<u64>, String> {
     let hint = || format!("{text:?} is not a range of seeds; hint: such as 7 or 0..1000");
     let (first, end) = match text.split_once("..") {
         Some((first, end)) => {
@@ -99,8 +103,8 @@ mod tests {
 
     #[test]
     fn seeds_are_one_or_a_range() {
-        assert_eq!(seeds("7"), Ok(7..8));
-        assert_eq!(seeds("0..1000"), Ok(0..1000));
-        assert!(seeds("9..3").is_err() && seeds("all").is_err());
+        assert_eq!(parse_seeds("7"), Ok(7..8));
+        assert_eq!(parse_seeds("0..1000"), Ok(0..1000));
+        assert!(parse_seeds("9..3").is_err() && parse_seeds("all").is_err());
     }
 }

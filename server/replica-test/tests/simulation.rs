@@ -21,7 +21,7 @@ fn storms_are_valid(seeds: u64) {
     let summary = run_seeds(0..seeds, &plain(0), 2);
     assert_eq!(summary.findings, 0, "{summary}");
     assert!(summary.cluster_time >= Duration::from_secs(10 * seeds), "{summary}");
-    assert!(summary.coverage.completed() >= 100 * seeds, "{summary}");
+    assert!(summary.coverage.completed_operations() >= 100 * seeds, "{summary}");
     assert!(summary.runs_with_leader_change >= seeds * 9 / 10, "{summary}");
     assert!(summary.runs_with_crash >= seeds * 9 / 10, "{summary}");
 }
@@ -30,7 +30,7 @@ fn storms_are_valid(seeds: u64) {
 fn random_setups_are_valid(seeds: u64) {
     let summary = run_seeds(0..seeds, &SimulationOptions::standard(0), 2);
     assert_eq!(summary.findings, 0, "{summary}");
-    assert!(summary.coverage.completed() >= 100 * seeds, "{summary}");
+    assert!(summary.coverage.completed_operations() >= 100 * seeds, "{summary}");
 }
 
 #[test_tiers::tier(full)]
@@ -52,7 +52,7 @@ fn with_damage(seed: u64) -> SimulationOptions {
 fn damaged_files_and_torn_writes_are_repaired(seeds: u64) {
     let summary = run_seeds(0..seeds, &with_damage(0), 2);
     assert_eq!(summary.findings, 0, "{summary}");
-    assert!(summary.coverage.completed() >= 25 * seeds, "{summary}");
+    assert!(summary.coverage.completed_operations() >= 25 * seeds, "{summary}");
 }
 
 /// In these runs the only copy of an entry is on a node that keeps no log in memory.
@@ -97,7 +97,7 @@ fn valid_plan(name: &str) -> String {
     let plan = format!("{}/tests/plans/{name}.toml", env!("CARGO_MANIFEST_DIR"));
     let report = run_plan_file(plan.as_ref(), None).expect("it is a plan");
     assert_eq!(report.violation, None);
-    assert!(report.coverage.completed() > 0, "no operation was answered");
+    assert!(report.coverage.completed_operations() > 0, "no operation was answered");
     report.trace.expect("the report has the trace")
 }
 

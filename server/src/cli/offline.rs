@@ -112,7 +112,7 @@ pub(super) fn verify(args: &VerifyArgs) -> i32 {
 }
 
 pub(super) fn finish_upgrade(args: &FinishUpgradeArgs) -> i32 {
-    match upgrade::finish(&args.data) {
+    match upgrade::finish_upgrade(&args.data) {
         Ok(node) => print(&[format!("node {node} allows command version {COMMAND_VERSION}")]),
         Err(error) => fail(&error, exit_code(&error)),
     }

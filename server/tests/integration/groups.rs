@@ -349,7 +349,7 @@ async fn writes_that_wait_for_a_handover_do_not_fill_the_log() {
     })
     .await;
 
-    let two_groups = Shards::new(ShardMap::first(&[NodeId(1)].into(), 2)).unwrap();
+    let two_groups = Shards::new(ShardMap::initial(&[NodeId(1)].into(), 2)).unwrap();
     let keys = (0..1_000).map(|key| format!("key {key}"));
     let moving = keys.filter(|key| two_groups.group_of(key.as_bytes()) == GroupId(1));
     let mut writes = JoinSet::new();

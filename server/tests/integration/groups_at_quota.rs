@@ -28,7 +28,7 @@ async fn start(data: &Path) -> (Process, String, Client) {
 
 /// Keys that are in the group `from`, and in the group `to` after the addition of group 2.
 fn keys(from: u32, to: u32, count: usize) -> Vec<String> {
-    let ring = |groups| ShardMap::first(&[NodeId(1)].into(), groups).ring().unwrap();
+    let ring = |groups| ShardMap::initial(&[NodeId(1)].into(), groups).ring().unwrap();
     let rings = [ring(2), ring(3)];
     let fits = |key: &String| {
         rings.each_ref().map(|ring| ring.group_of(key.as_bytes())) == [from, to].map(GroupId)

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use proto::client::Keys;
 use serde_json::Value;
-use server::metrics::exposition;
+use server::metrics::render_metrics;
 use server::types::NodeId;
 use server::{ServerConfig, SnapshotConfig};
 use tonic_health::pb::HealthCheckRequest;
@@ -23,7 +23,7 @@ const ALERTS: &str = include_str!("../../../deploy/prometheus/alerts.yml");
 
 pub(crate) fn metrics(cluster: &Cluster, node: u64) -> String {
     let server = cluster.server(node);
-    exposition(NodeId(node), &server.metrics(), server.groups()).unwrap()
+    render_metrics(NodeId(node), &server.metrics(), server.groups()).unwrap()
 }
 
 /// The value of the first series of this name with these labels.

@@ -15,7 +15,7 @@ use crate::eventually::eventually;
 const SHARDS: u32 = 8;
 
 pub(crate) fn shards(nodes: u64, count: u32) -> Shards {
-    Shards::new(ShardMap::first(&(1..=nodes).map(NodeId).collect(), count)).unwrap()
+    Shards::new(ShardMap::initial(&(1..=nodes).map(NodeId).collect(), count)).unwrap()
 }
 
 /// A key in each group.

@@ -101,7 +101,7 @@ pub fn arbitrary(bytes: &[u8]) -> Vec<Operation> {
     let mut operations = match bytes.next() % 4 {
         0 => {
             let subject = &SUBJECTS[bytes.below(SUBJECTS.len())];
-            subject.history(&mut ChaCha8Rng::seed_from_u64(bytes.seed()))
+            subject.random_history(&mut ChaCha8Rng::seed_from_u64(bytes.seed()))
         }
         1 => {
             let lists = bytes.next() > 127;
@@ -109,7 +109,7 @@ pub fn arbitrary(bytes: &[u8]) -> Vec<Operation> {
                 if lists { ("list-append", "append") } else { ("rw-register", "w") };
             let start = Object::new(model, None).expect("the verifier knows transactions");
             let mut rng = ChaCha8Rng::seed_from_u64(bytes.seed());
-            small::random(&start, &menu::transactions(write), &mut rng)
+            small::random_history(&start, &menu::transactions(write), &mut rng)
         }
         2 => synthetic(&mut bytes),
         _ => wild(&mut bytes),
@@ -214,7 +214,7 @@ fn damage(operations: &mut [Operation], bytes: &mut Bytes<'_>) {
 /// Runs every checker on a history, with a limited budget. None may panic, and no evidence may be
 /// wrong, whatever the history is.
 pub fn judge_by_all(operations: &[Operation], questions: u64, tally: &mut Tally) {
-    tally.case(true);
+    tally.count_case(true);
     for info in CHECKERS {
         let Some(model) = info.models.first() else { continue };
         for (initial, method) in
@@ -224,7 +224,7 @@ pub fn judge_by_all(operations: &[Operation], questions: u64, tally: &mut Tally)
                 CheckOptions { initial, method, witness: true, ..CheckOptions::default() };
             let budget = StepBudget::new(questions);
             if let Ok(check) = (info.check)(operations, &options, &budget) {
-                tally.evidence(&check, model, info.property, &options, operations);
+                tally.count_evidence(&check, model, info.property, &options, operations);
             }
         }
     }

@@ -64,7 +64,7 @@ impl Campaign {
     }
 
     /// The reference for the comparison.
-    pub fn against(&self) -> &'static str {
+    pub fn reference_name(&self) -> &'static str {
         match self.0 {
             What::Object(..) => "all orders",
             What::Isolation(isolation) if isolation.property == "all levels" => "the lattice",
@@ -76,23 +76,23 @@ impl Campaign {
 
     /// Compares all histories up to a small size. Returns the counts and a description of that set; `None` if the
     /// campaign has no such set.
-    pub fn exhaustive(&self) -> Option<(Tally, String)> {
+    pub fn compare_exhaustively(&self) -> Option<(Tally, String)> {
         let mut tally = Tally::default();
         let size = match self.0 {
             What::Object(_, Asked::Weaker) | What::Planted(_) | What::Anything => return None,
-            What::Object(subject, asked) => subject.all(asked, &mut tally),
-            What::Isolation(isolation) => isolation.all(&mut tally),
+            What::Object(subject, asked) => subject.compare_exhaustively(asked, &mut tally),
+            What::Isolation(isolation) => isolation.compare_exhaustively(&mut tally),
         };
         Some((tally, size))
     }
 
     /// Compares one random history, which depends on the seed only.
-    pub fn random(&self, seed: u64, tally: &mut Tally) {
+    pub fn compare_random(&self, seed: u64, tally: &mut Tally) {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         match self.0 {
-            What::Object(subject, asked) => subject.random(asked, &mut rng, tally),
-            What::Isolation(isolation) => isolation.random(&mut rng, tally),
-            What::Planted(model) => planted::random(model, &mut rng, tally),
+            What::Object(subject, asked) => subject.compare_random(asked, &mut rng, tally),
+            What::Isolation(isolation) => isolation.compare_random(&mut rng, tally),
+            What::Planted(model) => planted::judge_random_history(model, &mut rng, tally),
             What::Anything => {
                 let bytes: [u8; 256] = std::array::from_fn(|_| rng.random());
                 judge_by_all(&arbitrary(&bytes), rng.random_range(1..32), tally);
@@ -112,7 +112,9 @@ impl Campaign {
     /// The random history of a seed. None if the campaign has no such histories.
     pub fn history(&self, seed: u64) -> Option<Vec<Operation>> {
         match self.0 {
-            What::Object(subject, _) => Some(subject.history(&mut ChaCha8Rng::seed_from_u64(seed))),
+            What::Object(subject, _) => {
+                Some(subject.random_history(&mut ChaCha8Rng::seed_from_u64(seed)))
+            }
             What::Isolation(_) | What::Planted(_) | What::Anything => None,
         }
     }

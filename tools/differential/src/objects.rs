@@ -5,7 +5,7 @@ use checker::linearizable::Unlimited;
 use checker::model::Initial;
 use checker::{CheckOptions, Method, Verdict, checker};
 use history::Operation;
-use history::plural::counted;
+use history::plural::format_count;
 use rand_chacha::ChaCha8Rng;
 
 use super::menu::{self, Question};
@@ -110,7 +110,7 @@ impl Subject {
     }
 
     /// Compares all small histories. Returns a description of them.
-    pub(super) fn all(&self, asked: Asked, tally: &mut Tally) -> String {
+    pub(super) fn compare_exhaustively(&self, asked: Asked, tally: &mut Tally) -> String {
         let start = self.start();
         self.each_small(asked, &mut |operations| self.compare(asked, &start, operations, tally))
     }
@@ -121,25 +121,25 @@ impl Subject {
         let sizes = if sessions { self.sequential } else { self.exhaustive };
         let mut said = Vec::new();
         for &(values, count) in sizes {
-            small::all(&(self.menu)(values), count, false, sessions, visit);
+            small::for_each_history(&(self.menu)(values), count, false, sessions, visit);
             said.push(format!(
                 "{} with {}",
-                counted(count as u64, "operation"),
-                counted(values as u64, "value")
+                format_count(count as u64, "operation"),
+                format_count(values as u64, "value")
             ));
         }
         said.join(", ")
     }
 
     /// Compares a random history.
-    pub(super) fn random(&self, asked: Asked, rng: &mut ChaCha8Rng, tally: &mut Tally) {
-        let operations = self.history(rng);
+    pub(super) fn compare_random(&self, asked: Asked, rng: &mut ChaCha8Rng, tally: &mut Tally) {
+        let operations = self.random_history(rng);
         self.compare(asked, &self.start(), &operations, tally);
     }
 
     /// A random history.
-    pub(super) fn history(&self, rng: &mut ChaCha8Rng) -> Vec<Operation> {
-        small::random(&self.start(), &(self.menu)(VALUES), rng)
+    pub(super) fn random_history(&self, rng: &mut ChaCha8Rng) -> Vec<Operation> {
+        small::random_history(&self.start(), &(self.menu)(VALUES), rng)
     }
 
     fn compare(&self, asked: Asked, start: &Object, operations: &[Operation], tally: &mut Tally) {
@@ -148,7 +148,7 @@ impl Subject {
             Asked::Linearizable | Asked::Weaker => Kept::RealTime,
         };
         let Some(holds) = explained(operations, start, kept) else { return };
-        tally.case(holds);
+        tally.count_case(holds);
         match asked {
             Asked::Linearizable => {
                 self.judge("linearizable", Method::Fastest, holds, operations, tally);
@@ -181,20 +181,26 @@ impl Subject {
         let options = CheckOptions { initial, witness: true, method, ..CheckOptions::default() };
         match (info.check)(operations, &options, &Unlimited) {
             Ok(check) => {
-                tally.verdict(&format!("{property} ({method:?})"), &check, holds, true, operations);
+                tally.count_verdict(
+                    &format!("{property} ({method:?})"),
+                    &check,
+                    holds,
+                    true,
+                    operations,
+                );
                 let is_told = matches!(property, "linearizable" | "sequential");
                 if is_told && check.verdict == Verdict::Unknown {
                     let why = check.reason.as_deref().unwrap_or("it does not say why");
                     let what =
                         format!("{property} ({method:?}) leaves a small history open: {why}");
-                    tally.disagree(&what, operations);
+                    tally.count_disagreement(&what, operations);
                 }
                 if method == Method::Fastest && is_told && check.verdict != Verdict::Unknown {
-                    tally.evidence(&check, self.model, property, &options, operations);
+                    tally.count_evidence(&check, self.model, property, &options, operations);
                 }
             }
             Err(error) => {
-                tally.disagree(&format!("{property} cannot read it: {error}"), operations)
+                tally.count_disagreement(&format!("{property} cannot read it: {error}"), operations)
             }
         }
     }

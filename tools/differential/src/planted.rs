@@ -9,7 +9,11 @@ use synthetic::{BANK_TOTAL, SyntheticModel, SyntheticOptions, generate};
 use super::tally::Tally;
 
 /// Judges a random history of a model, with or without a planted violation.
-pub(super) fn random(model: &SyntheticModel, rng: &mut ChaCha8Rng, tally: &mut Tally) {
+pub(super) fn judge_random_history(
+    model: &SyntheticModel,
+    rng: &mut ChaCha8Rng,
+    tally: &mut Tally,
+) {
     let options = SyntheticOptions {
         operations: rng.random_range(4..60),
         concurrency: rng.random_range(1..6),
@@ -24,13 +28,13 @@ pub(super) fn random(model: &SyntheticModel, rng: &mut ChaCha8Rng, tally: &mut T
     let info = checker(model.model, Some(model.property)).expect("the table has all models");
     let total = (model.model == "bank").then_some(BANK_TOTAL);
     let options = CheckOptions { witness: true, total, ..CheckOptions::default() };
-    tally.case(violation.is_none());
+    tally.count_case(violation.is_none());
     match (info.check)(&operations, &options, &Unlimited) {
         Ok(check) => {
             let way = what.map_or("the checker".to_owned(), |what| format!("planted: {what}; it"));
-            tally.verdict(&way, &check, violation.is_none(), true, &operations);
-            tally.evidence(&check, model.model, model.property, &options, &operations);
+            tally.count_verdict(&way, &check, violation.is_none(), true, &operations);
+            tally.count_evidence(&check, model.model, model.property, &options, &operations);
         }
-        Err(error) => tally.disagree(&format!("it cannot be read: {error}"), &operations),
+        Err(error) => tally.count_disagreement(&format!("it cannot be read: {error}"), &operations),
     }
 }

@@ -41,7 +41,7 @@ fn complete(operation: &mut Operation, outcome: Outcome, result: Value, index: u
 ///
 /// Histories that differ only in the order of adjacent invocations, or of adjacent completions, are
 /// visited once: the same operations end before others begin.
-pub(super) fn all(
+pub(super) fn for_each_history(
     menu: &[Question],
     count: usize,
     once_only: bool,
@@ -131,7 +131,11 @@ enum Stage {
 
 /// A random history of a correct object, in which some operations crash, and some return wrong
 /// results.
-pub(super) fn random(start: &Object, menu: &[Question], rng: &mut ChaCha8Rng) -> Vec<Operation> {
+pub(super) fn random_history(
+    start: &Object,
+    menu: &[Question],
+    rng: &mut ChaCha8Rng,
+) -> Vec<Operation> {
     random_up_to(OPERATIONS_MAX, start, menu, rng)
 }
 
@@ -246,7 +250,7 @@ mod tests {
         };
         let menu: Vec<Question> = (0..operations).map(question).collect();
         let mut count = 0;
-        all(&menu, operations, true, false, &mut |history| {
+        for_each_history(&menu, operations, true, false, &mut |history| {
             count += usize::from(history.iter().all(|it| it.complete_index.is_some()));
         });
         count

@@ -14,7 +14,9 @@ use history::{Operation, Outcome, Value};
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use synthetic::{BANK_TOTAL, SyntheticOptions, generate, script, synthetic, to_events};
+use synthetic::{
+    BANK_TOTAL, SyntheticOptions, find_synthetic_model, generate, parse_script, to_events,
+};
 
 use super::objects::SUBJECTS;
 use super::{menu, small};
@@ -73,7 +75,8 @@ fn history(model: &str, options: &CheckOptions, rng: &mut ChaCha8Rng) -> Vec<Ope
         other => other,
     };
     let subjects: Vec<_> = SUBJECTS.iter().filter(|subject| subject.model == object).collect();
-    let simulated = synthetic(model).filter(|_| subjects.is_empty() || rng.random_bool(0.5));
+    let simulated =
+        find_synthetic_model(model).filter(|_| subjects.is_empty() || rng.random_bool(0.5));
     if let Some(simulated) = simulated {
         let shape = SyntheticOptions {
             operations: rng.random_range(4..OPERATIONS_MAX),
@@ -156,7 +159,7 @@ fn scripted(model: &str, rng: &mut ChaCha8Rng) -> Vec<Operation> {
         let next = if rng.random_bool(0.3) { " | " } else { " ; " };
         text += &format!("{process} {operation}{outcome}{next}");
     }
-    script(&text)
+    parse_script(&text)
 }
 
 /// Compares the history of a seed. Returns the difference, if there is one.
@@ -198,7 +201,7 @@ fn compare(
     let mut violations = 0;
     for event in &events {
         violations += watcher.push(event).len();
-        violations += if rng.random_bool(probes) { watcher.probe().len() } else { 0 };
+        violations += if rng.random_bool(probes) { watcher.check_now().len() } else { 0 };
     }
     let ending = watcher.finish(&Unlimited);
     violations += ending.violations.len();

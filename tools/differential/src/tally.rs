@@ -41,13 +41,13 @@ impl Tally {
     }
 
     /// Counts a case.
-    pub fn case(&mut self, holds: bool) {
+    pub fn count_case(&mut self, holds: bool) {
         self.cases += 1;
         self.holds += u64::from(holds);
     }
 
     /// Counts a verdict. `complete` says whether valid must mean that the property holds.
-    pub(super) fn verdict(
+    pub(super) fn count_verdict(
         &mut self,
         way: &str,
         check: &Check,
@@ -60,13 +60,16 @@ impl Tally {
             Verdict::Valid if !holds && !complete => self.open += 1,
             verdict if (verdict == Verdict::Valid) == holds => {}
             verdict => {
-                self.disagree(&format!("{way} says {verdict:?}: {}", check.summary), operations);
+                self.count_disagreement(
+                    &format!("{way} says {verdict:?}: {}", check.summary),
+                    operations,
+                );
             }
         }
     }
 
     /// Counts the verifier's result for the evidence of a verdict.
-    pub(super) fn evidence(
+    pub(super) fn count_evidence(
         &mut self,
         check: &Check,
         model: &str,
@@ -83,13 +86,16 @@ impl Tally {
             Outcome::Unproved(_) => self.unproved += 1,
             Outcome::Refuted(why) => {
                 let evidence = serde_json::to_string(&evidence).unwrap_or_default();
-                self.disagree(&format!("evidence is refuted: {why}\n  {evidence}"), operations);
+                self.count_disagreement(
+                    &format!("evidence is refuted: {why}\n  {evidence}"),
+                    operations,
+                );
             }
         }
     }
 
     /// Counts a case in which a checker or the verifier is wrong.
-    pub fn disagree(&mut self, what: &str, operations: &[Operation]) {
+    pub fn count_disagreement(&mut self, what: &str, operations: &[Operation]) {
         self.disagreements += 1;
         if self.told.len() < TOLD_MAX {
             let mut text = String::new();

@@ -4,12 +4,12 @@ use checker::isolation::Level;
 use checker::linearizable::Unlimited;
 use checker::{CheckOptions, Verdict, checker};
 use history::Operation;
-use history::plural::counted;
+use history::plural::format_count;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use synthetic::databases::{Database, Simulation, simulate};
 use synthetic::levels::{
-    Axiom, Keep, all_appends_are_read, keeps, serializable, snapshot_isolation,
+    Axiom, Keep, all_appends_are_read, is_serializable, satisfies_axiom, snapshot_isolation,
 };
 
 use super::tally::Tally;
@@ -86,7 +86,7 @@ impl Isolation {
     }
 
     /// Compares all small histories. Returns a description of them.
-    pub(super) fn all(&self, tally: &mut Tally) -> String {
+    pub(super) fn compare_exhaustively(&self, tally: &mut Tally) -> String {
         let menu = menu::transactions(if self.is_lists() { "append" } else { "w" });
         let sessions = matches!(
             self.definition,
@@ -95,7 +95,7 @@ impl Isolation {
                 | Definition::Axioms(_)
                 | Definition::Lattice
         );
-        small::all(&menu, TRANSACTIONS, true, sessions, &mut |operations| {
+        small::for_each_history(&menu, TRANSACTIONS, true, sessions, &mut |operations| {
             let is_crashed = |it: &Operation| it.complete_index.is_none();
             // The axioms do not cover transactions with an unknown outcome.
             if !matches!(self.definition, Definition::Axioms(_))
@@ -104,11 +104,11 @@ impl Isolation {
                 self.compare(operations, tally);
             }
         });
-        format!("{}, 2 keys", counted(TRANSACTIONS as u64, "transaction"))
+        format!("{}, 2 keys", format_count(TRANSACTIONS as u64, "transaction"))
     }
 
     /// Compares a random history.
-    pub(super) fn random(&self, rng: &mut ChaCha8Rng, tally: &mut Tally) {
+    pub(super) fn compare_random(&self, rng: &mut ChaCha8Rng, tally: &mut Tally) {
         let is_axiom = matches!(self.definition, Definition::Axioms(_));
         let percent = |rng: &mut ChaCha8Rng, percents: [u32; 3]| percents[rng.random_range(0..3)];
         let history = simulate(&Simulation {
@@ -128,24 +128,26 @@ impl Isolation {
 
     fn compare(&self, operations: &[Operation], tally: &mut Tally) {
         let holds = match self.definition {
-            Definition::Serializable(keep) => serializable(operations, keep),
+            Definition::Serializable(keep) => is_serializable(operations, keep),
             Definition::Snapshots(keep) => snapshot_isolation(operations, keep),
-            Definition::Axioms(axiom) => keeps(operations, axiom),
+            Definition::Axioms(axiom) => satisfies_axiom(operations, axiom),
             Definition::Lattice => return self.compare_levels(operations, tally),
         };
         let complete = self.complete
             && (!matches!(self.definition, Definition::Snapshots(_))
                 || !self.is_lists()
                 || all_appends_are_read(operations));
-        tally.case(holds);
+        tally.count_case(holds);
         let options = CheckOptions { witness: true, ..CheckOptions::default() };
         let info = checker(self.model, Some(self.property)).expect("the table has all levels");
         match (info.check)(operations, &options, &Unlimited) {
             Ok(check) => {
-                tally.verdict(self.property, &check, holds, complete, operations);
-                tally.evidence(&check, self.model, self.property, &options, operations);
+                tally.count_verdict(self.property, &check, holds, complete, operations);
+                tally.count_evidence(&check, self.model, self.property, &options, operations);
             }
-            Err(error) => tally.disagree(&format!("it cannot be read: {error}"), operations),
+            Err(error) => {
+                tally.count_disagreement(&format!("it cannot be read: {error}"), operations)
+            }
         }
     }
 
@@ -161,22 +163,23 @@ impl Isolation {
             match verdict(level) {
                 Ok(verdict) => verdicts.push(verdict),
                 Err(error) => {
-                    tally.case(false);
-                    return tally.disagree(&format!("it cannot be read: {error}"), operations);
+                    tally.count_case(false);
+                    return tally
+                        .count_disagreement(&format!("it cannot be read: {error}"), operations);
                 }
             }
         }
         let of = |level: Level| verdicts[level as usize];
-        tally.case(of(Level::StrictSerializable) == Verdict::Valid);
+        tally.count_case(of(Level::StrictSerializable) == Verdict::Valid);
         for &level in Level::ALL {
             tally.open += u64::from(of(level) == Verdict::Unknown);
-            for &weaker in level.weaker() {
+            for &weaker in level.next_weaker_levels() {
                 let comparable = self.is_lists()
                     || !is_searched(weaker)
                         && (counts_processes(level) || !counts_processes(weaker));
                 if comparable && of(level) == Verdict::Valid && of(weaker) == Verdict::Invalid {
                     let what = format!("{} holds, but {} does not", level.name(), weaker.name());
-                    tally.disagree(&what, operations);
+                    tally.count_disagreement(&what, operations);
                 }
             }
         }

@@ -71,10 +71,10 @@ fn run(options: &Options) -> u64 {
     let mut all = Tally::default();
     for campaign in &chosen {
         let table = Rows { subject: campaign.subject(), property: campaign.property() };
-        let against = campaign.against();
+        let against = campaign.reference_name();
         if !options.random_only {
             let began = Instant::now();
-            if let Some((tally, size)) = campaign.exhaustive() {
+            if let Some((tally, size)) = campaign.compare_exhaustively() {
                 all.add(table.print(&format!("{against}: all of {size}"), tally, began));
             }
         }
@@ -83,7 +83,7 @@ fn run(options: &Options) -> u64 {
         }
         let (mut tally, began) = (Tally::default(), Instant::now());
         for seed in seeds.clone() {
-            campaign.random(seed, &mut tally);
+            campaign.compare_random(seed, &mut tally);
         }
         all.add(table.print(&format!("{against}: random"), tally, began));
     }

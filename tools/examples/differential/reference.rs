@@ -48,12 +48,12 @@ pub(super) fn compare(
 fn compare_one(operations: &[Operation], property: &str, holds: Tester, tally: &mut Tally) {
     let operations = plain(operations.to_vec());
     let expected = holds(&operations);
-    tally.case(expected);
+    tally.count_case(expected);
     let verdict = checker("register", Some(property))
         .and_then(|info| (info.check)(&operations, &CheckOptions::default(), &Unlimited).ok())
         .map(|check| check.verdict);
     if verdict != Some(if expected { Verdict::Valid } else { Verdict::Invalid }) {
-        tally.disagree(&format!("stateright says {expected}"), &operations);
+        tally.count_disagreement(&format!("stateright says {expected}"), &operations);
     }
 }
 

@@ -7,7 +7,7 @@ use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::TimeVal;
 use platform::memory;
 use serde::{Deserialize, Serialize};
-use synthetic::{SyntheticOptions, generate, synthetic};
+use synthetic::{SyntheticOptions, find_synthetic_model, generate};
 use thiserror::Error;
 use workloads::checker::{CheckOptions, Verdict, checker};
 use workloads::history::Operation;
@@ -47,8 +47,8 @@ pub(super) enum CaseError {
 
 impl Case {
     /// Generates the history. None if the violation could not be planted.
-    pub(super) fn history(&self) -> Result<Option<Vec<Operation>>, CaseError> {
-        let model = synthetic(&self.model).ok_or_else(|| self.unknown())?;
+    pub(super) fn generate_history(&self) -> Result<Option<Vec<Operation>>, CaseError> {
+        let model = find_synthetic_model(&self.model).ok_or_else(|| self.unknown())?;
         let violation = match &self.violation {
             None => None,
             Some(name) => Some(model.violation(name).ok_or_else(|| self.unknown())?),
@@ -76,7 +76,7 @@ impl Case {
 pub(super) fn measure(case: &Case, time: Duration, bytes: usize) -> Result<Measured, CaseError> {
     let unknown = || case.unknown();
     let judge = checker(&case.model, Some(&case.property)).ok_or_else(unknown)?;
-    let Some(history) = case.history()? else {
+    let Some(history) = case.generate_history()? else {
         return Ok(Measured {
             verdict: None,
             summary: format!(

@@ -14,7 +14,7 @@ use super::case::{self, CaseError, Measured};
 use super::grid::{Case, grid, same_series};
 use super::options::CheckerBenchArgs;
 use super::porcupine::Porcupine;
-use super::table::{Row, line, table, tally};
+use super::table::{Row, format_row, format_table, tally};
 
 /// Additional time for generating the history.
 const GENERATION_MAX: Duration = Duration::from_secs(300);
@@ -61,7 +61,7 @@ pub(crate) fn measure(args: &CheckerBenchArgs) -> Result<Tally, CheckerBenchErro
             .map_err(|error| CheckerBenchError::Measure(error.into()))?;
         let text = serde_json::to_string(&measured).map_err(CheckerBenchError::Json)?;
         output::result(&format!("{text}\n"));
-        return Ok(Tally::done());
+        return Ok(Tally::single_success());
     }
     let (cases, missing) = grid(args, seed);
     let porcupine = Porcupine::find();
@@ -80,7 +80,7 @@ pub(crate) fn measure(args: &CheckerBenchArgs) -> Result<Tally, CheckerBenchErro
             row.growth = growth(&series);
         }
         if !json {
-            output::note(&line(&row));
+            output::note(&format_row(&row));
         }
         rows.push(row);
     }
@@ -90,7 +90,7 @@ pub(crate) fn measure(args: &CheckerBenchArgs) -> Result<Tally, CheckerBenchErro
         let text = serde_json::to_string_pretty(&report).map_err(CheckerBenchError::Json)?;
         output::result(&format!("{text}\n"));
     } else {
-        output::result(&table(&rows, &missing, path.as_deref()));
+        output::result(&format_table(&rows, &missing, path.as_deref()));
     }
     Ok(tally(&rows))
 }

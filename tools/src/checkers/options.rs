@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::Args;
-use runner::usage::{BadUsage, bytes, duration, unknown};
+use runner::usage::{BadUsage, bytes, duration, unknown_name_error};
 
 /// What `bench-checkers` measures.
 #[derive(Debug, Clone, Args)]
@@ -45,10 +45,10 @@ pub(crate) struct CheckerBenchArgs {
 impl CheckerBenchArgs {
     /// Refuses invalid options.
     pub(crate) fn check(&self) -> Result<(), BadUsage> {
-        let is_unknown = |name: &&String| synthetic::synthetic(name).is_none();
+        let is_unknown = |name: &&String| synthetic::find_synthetic_model(name).is_none();
         if let Some(unknown_name) = self.models.iter().find(is_unknown) {
             let names = synthetic::SYNTHETIC.iter().map(|synthetic| synthetic.model);
-            return Err(unknown("model", unknown_name, names));
+            return Err(unknown_name_error("model", unknown_name, names));
         }
         if self.sizes.is_empty() || self.sizes.iter().any(|size| !(10..=100_000_000).contains(size))
         {

@@ -54,7 +54,7 @@ impl Porcupine {
         if !MODELS.contains(&case.model.as_str()) {
             return None;
         }
-        let history = case.history().ok()??;
+        let history = case.generate_history().ok()??;
         let file = std::env::temp_dir().join(format!("breakwater-{}.jsonl", std::process::id()));
         let answer = write(&file, &history).and_then(|()| self.run(&case.model, &file, limits));
         // A leftover temporary file does no harm.

@@ -37,7 +37,7 @@ impl Row {
     }
 
     /// The verdict that the construction of the history guarantees.
-    pub(super) fn expected(&self) -> Verdict {
+    pub(super) fn expected_verdict(&self) -> Verdict {
         if self.case.violation.is_some() { Verdict::Invalid } else { Verdict::Valid }
     }
 
@@ -56,8 +56,9 @@ impl Row {
 
     /// Whether the verdict is the opposite of the expected one.
     pub(super) fn is_wrong(&self) -> bool {
-        self.verdict()
-            .is_some_and(|verdict| verdict != Verdict::Unknown && verdict != self.expected())
+        self.verdict().is_some_and(|verdict| {
+            verdict != Verdict::Unknown && verdict != self.expected_verdict()
+        })
     }
 }
 
@@ -65,7 +66,7 @@ impl Row {
 pub(super) fn tally(rows: &[Row]) -> Tally {
     let result = |row: &Row| match row.verdict() {
         _ if row.is_wrong() => Some(Exit::Invalid),
-        Some(verdict) if verdict == row.expected() => Some(Exit::Valid),
+        Some(verdict) if verdict == row.expected_verdict() => Some(Exit::Valid),
         _ => (!row.is_open()).then_some(Exit::Unknown),
     };
     rows.iter().filter_map(result).collect()
@@ -91,7 +92,7 @@ fn head() -> String {
 }
 
 /// One line for each case, printed while the bench runs.
-pub(super) fn line(row: &Row) -> String {
+pub(super) fn format_row(row: &Row) -> String {
     let case = &row.case;
     let mut text = format!(
         "{:<15} {:<28} {:<22} {:>12} {:>7} {:>4}% {:>4}",
@@ -152,14 +153,14 @@ fn write_measured(text: &mut String, row: &Row, measured: &Measured) -> std::fmt
 }
 
 /// The whole table.
-pub(super) fn table(rows: &[Row], missing: &[String], porcupine: Option<&str>) -> String {
+pub(super) fn format_table(rows: &[Row], missing: &[String], porcupine: Option<&str>) -> String {
     let mut text = format!("{}\n", head());
     for row in rows {
-        text.push_str(&line(row));
+        text.push_str(&format_row(row));
         text.push('\n');
     }
     let wrong = rows.iter().filter(|row| row.is_wrong()).count();
-    let right = rows.iter().filter(|row| row.verdict() == Some(row.expected())).count();
+    let right = rows.iter().filter(|row| row.verdict() == Some(row.expected_verdict())).count();
     // Writing to a string cannot fail.
     let _ = writeln!(
         text,
@@ -220,7 +221,8 @@ mod tests {
 
     #[test]
     fn a_line_ends_with_what_porcupine_says() {
-        let with = |answer| line(&Row { porcupine: Some(answer), ..row(None, Verdict::Valid) });
+        let with =
+            |answer| format_row(&Row { porcupine: Some(answer), ..row(None, Verdict::Valid) });
         let judged = |verdict| Answer::Judged { verdict, cpu_seconds: 5.0 };
         assert!(with(judged(Verdict::Valid)).ends_with("porcupine took 20.0 times as long"));
         assert!(with(judged(Verdict::Invalid)).ends_with("porcupine says the opposite"));
@@ -239,15 +241,15 @@ mod tests {
 
     #[test]
     fn a_wrong_verdict_is_said_aloud() {
-        assert!(!line(&row(Some("fifo-swap"), Verdict::Invalid)).contains("WRONG"));
-        assert!(line(&row(Some("fifo-swap"), Verdict::Valid)).contains("WRONG"));
-        assert!(line(&row(None, Verdict::Invalid)).contains("WRONG"));
+        assert!(!format_row(&row(Some("fifo-swap"), Verdict::Invalid)).contains("WRONG"));
+        assert!(format_row(&row(Some("fifo-swap"), Verdict::Valid)).contains("WRONG"));
+        assert!(format_row(&row(None, Verdict::Invalid)).contains("WRONG"));
     }
 
     #[test]
     fn columns_are_in_line() {
         let head = head();
-        let line = line(&row(None, Verdict::Valid));
+        let line = format_row(&row(None, Verdict::Valid));
         for (title, cell) in [
             (" operations", " 10,000"),
             (" clients", " 10"),
@@ -268,7 +270,7 @@ mod tests {
     #[test]
     fn the_table_says_what_is_missing() {
         let rows = [row(None, Verdict::Valid), row(Some("fifo-swap"), Verdict::Unknown)];
-        let text = table(&rows, &["stack linearizable".to_owned()], None);
+        let text = format_table(&rows, &["stack linearizable".to_owned()], None);
         assert!(text.contains("1 of 2 verdicts as expected, 0 wrong, 1 without one"), "{text}");
         assert!(text.contains("no checker for: stack linearizable"), "{text}");
         assert!(text.contains("porcupine: no program of this name"), "{text}");

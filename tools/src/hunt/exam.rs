@@ -15,7 +15,7 @@ use nemesis::FaultClass;
 use platform::output;
 use report::exit_code::Tally;
 use runner::failure::{Evidence, FaultsAndSettings, Signature};
-use runner::usage::{BadUsage, unknown};
+use runner::usage::{BadUsage, unknown_name_error};
 use serde::Deserialize;
 
 use super::BenchmarkSpec;
@@ -68,7 +68,7 @@ struct Marks<'a> {
 }
 
 fn lists(list: &[Signature], seen: &Signature) -> bool {
-    list.iter().any(|own| own.names(seen))
+    list.iter().any(|own| own.matches_failure(seen))
 }
 
 impl Bug {
@@ -87,7 +87,7 @@ impl Bug {
             && self.without.is_disjoint(&run.conditions.had.settings)
             && (self.nodes.is_none() || self.nodes == run.conditions.nodes);
         lists(&self.failures, failure)
-            && had.meet(&needs)
+            && had.satisfies(&needs)
             && (is_unambiguous || self.unmistakable || failure.message.is_some())
     }
 
@@ -142,7 +142,7 @@ impl Exam {
         let mut marks = Marks { seed: *seed, hits: Vec::new(), others: Vec::new() };
         for (number, finding) in (1..)
             .zip(&search.state.evaluate().findings)
-            .filter(|(_, finding)| finding.accepted().is_none())
+            .filter(|(_, finding)| finding.accepted_label().is_none())
         {
             let mut hits = self.hits(finding, &search.night.path);
             let similar =
@@ -165,14 +165,14 @@ impl Exam {
 }
 
 /// Runs a search for each program and seed, and prints the table.
-pub(super) fn take(folder: &Path, spec: &BenchmarkSpec) -> anyhow::Result<Tally> {
+pub(super) fn run_exam(folder: &Path, spec: &BenchmarkSpec) -> anyhow::Result<Tally> {
     let path = folder.join("bugs.toml");
     let read = || anyhow::Ok(toml::from_str(&std::fs::read_to_string(&path)?)?);
     let exam: Exam =
         read().map_err(|error| BadUsage(format!("read {}: {error}", path.display())))?;
     let programs = BTreeSet::from_iter(exam.bugs.iter().map(|bug| bug.affected.as_str()));
     if let Some(name) = spec.only.iter().find(|name| !programs.contains(name.as_str())) {
-        return Err(unknown("program", name, programs.into_iter()).into());
+        return Err(unknown_name_error("program", name, programs.into_iter()).into());
     }
     let bugs = Vec::from_iter(
         exam.bugs.iter().filter(|bug| spec.only.is_empty() || spec.only.contains(&bug.affected)),
@@ -192,12 +192,12 @@ pub(super) fn take(folder: &Path, spec: &BenchmarkSpec) -> anyhow::Result<Tally>
         }
     }
     // Real runs leave a part of their core unused.
-    let searches = searches::make(&wanted, spec, cores() * 3 / 2)?;
+    let searches = searches::run_searches(&wanted, spec, cores() * 3 / 2)?;
     let marks = Vec::from_iter(
         wanted.iter().zip(&searches).map(|(wanted, search)| exam.mark(wanted, search)),
     );
     output::result(&table(&bugs, &spec.seeds, &marks));
-    Ok(Tally::done())
+    Ok(Tally::single_success())
 }
 
 /// Unpacks a program of the exam, and returns its folder.

@@ -134,7 +134,7 @@ pub(crate) fn benchmark(spec: &BenchmarkSpec) -> anyhow::Result<Tally> {
         return Err(BadUsage(format!("{} exists\nhint: {hint}", spec.out.display())).into());
     }
     if let Some(folder) = &spec.exam {
-        return exam::take(folder, spec);
+        return exam::run_exam(folder, spec);
     }
     if let Some(folder) = &spec.small_raft {
         return small_raft::measure(folder, spec);
@@ -165,7 +165,7 @@ fn search_all(spec: &BenchmarkSpec) -> anyhow::Result<Vec<Searched>> {
         arguments.extend(variant.argument());
         Wanted { name: variant.name(), seed: *seed, arguments }
     }));
-    for (search, stored) in all.iter_mut().zip(searches::make(&wanted, spec, cores())?) {
+    for (search, stored) in all.iter_mut().zip(searches::run_searches(&wanted, spec, cores())?) {
         search.runs = observations::read(&stored.night.path)?;
     }
     Ok(all)

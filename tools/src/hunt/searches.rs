@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 use anyhow::Context;
 use campaign::executor::folder::CampaignFolders;
 use campaign::search::GROUP;
-use campaign::search::archive::{StoredSearch, searches};
+use campaign::search::archive::{StoredSearch, load_searches};
 use parking_lot::Mutex;
 use platform::output;
 
@@ -23,7 +23,7 @@ pub(super) struct Wanted {
 }
 
 /// Runs the searches that have not finished yet, `jobs` at a time. Returns all searches in order.
-pub(super) fn make(
+pub(super) fn run_searches(
     wanted: &[Wanted],
     spec: &BenchmarkSpec,
     jobs: usize,
@@ -73,6 +73,8 @@ impl Wanted {
 /// The latest search below `out`, if that has used its budget.
 fn finished(out: &Path) -> anyhow::Result<StoredSearch> {
     let nights = CampaignFolders::new(out, GROUP)?;
-    let latest = searches(nights.dated()).next().filter(|search| !search.state.is_unfinished);
+    let latest = load_searches(nights.with_dated_names())
+        .next()
+        .filter(|search| !search.state.is_unfinished);
     latest.with_context(|| format!("a search has not finished; see {}", out.join("log").display()))
 }

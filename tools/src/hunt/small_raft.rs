@@ -9,7 +9,7 @@ use campaign::executor::pool::cores;
 use campaign::search::archive::StoredSearch;
 use platform::output;
 use report::exit_code::Tally;
-use runner::usage::{BadUsage, unknown};
+use runner::usage::{BadUsage, unknown_name_error};
 use serde::Deserialize;
 
 use super::searches::{self, Wanted};
@@ -53,7 +53,7 @@ pub(super) fn measure(folder: &Path, spec: &BenchmarkSpec) -> anyhow::Result<Tal
             wanted.push(Wanted { name: format!("{name}-{}", variant.name()), seed, arguments });
         }
     }
-    let searches = searches::make(&wanted, spec, cores())?;
+    let searches = searches::run_searches(&wanted, spec, cores())?;
     // The last run of a search may end long after its budget.
     let is_in_time = |seconds: &f64| *seconds <= spec.budget.as_secs_f64();
     let times = Vec::from_iter(searches.iter().map(|it| found_after(it).filter(is_in_time)));
@@ -81,7 +81,7 @@ pub(super) fn measure(folder: &Path, spec: &BenchmarkSpec) -> anyhow::Result<Tal
         Attempt::new(mistake, &runs[position], failed.map(|run| run.cpu_seconds))
     });
     output::result(&techniques::render(&Vec::from_iter(attempts)));
-    Ok(Tally::done())
+    Ok(Tally::single_success())
 }
 
 fn mistakes(folder: &Path, spec: &BenchmarkSpec) -> Result<Vec<String>, BadUsage> {
@@ -92,7 +92,7 @@ fn mistakes(folder: &Path, spec: &BenchmarkSpec) -> Result<Vec<String>, BadUsage
     mistakes.retain(|it| it.held_out == spec.held_out && it.scenario.is_some());
     let names = Vec::from_iter(mistakes.into_iter().map(|it| it.name));
     match spec.only.iter().find(|name| !names.contains(name)) {
-        Some(name) => Err(unknown("mistake", name, names.iter().map(String::as_str))),
+        Some(name) => Err(unknown_name_error("mistake", name, names.iter().map(String::as_str))),
         None => Ok(if spec.only.is_empty() { names } else { spec.only.clone() }),
     }
 }

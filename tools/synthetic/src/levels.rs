@@ -17,7 +17,7 @@ pub enum Keep {
 
 impl Keep {
     /// Whether `one` must come before `other`.
-    pub fn before(self, one: &Operation, other: &Operation) -> bool {
+    pub fn must_precede(self, one: &Operation, other: &Operation) -> bool {
         one.outcome == Outcome::Ok
             && one.complete_index.is_some_and(|end| end < other.invoke_index)
             && match self {
@@ -77,11 +77,11 @@ fn worlds(operations: &[Operation]) -> Vec<Vec<&Operation>> {
 }
 
 /// Whether some order of all transactions explains all reads.
-pub fn serializable(operations: &[Operation], keep: Keep) -> bool {
+pub fn is_serializable(operations: &[Operation], keep: Keep) -> bool {
     fn extend(world: &[&Operation], left: &[usize], store: &Store, keep: Keep) -> bool {
         left.is_empty()
             || left.iter().any(|&next| {
-                if left.iter().any(|&it| keep.before(world[it], world[next])) {
+                if left.iter().any(|&it| keep.must_precede(world[it], world[next])) {
                     return false;
                 }
                 let mut store = store.clone();
@@ -118,7 +118,8 @@ pub fn snapshot_isolation(operations: &[Operation], keep: Keep) -> bool {
             State::Committed => false,
             State::Waiting => {
                 let waits = (0..world.len()).any(|it| {
-                    !matches!(states[it], State::Committed) && keep.before(world[it], world[next])
+                    !matches!(states[it], State::Committed)
+                        && keep.must_precede(world[it], world[next])
                 });
                 let mut states = states.to_vec();
                 let mut view = store.clone();
@@ -162,7 +163,7 @@ pub enum Axiom {
 
 /// Whether some commit order satisfies the axiom. Every value must be written once; null is
 /// initial.
-pub fn keeps(operations: &[Operation], axiom: Axiom) -> bool {
+pub fn satisfies_axiom(operations: &[Operation], axiom: Axiom) -> bool {
     let steps = |operation: &Operation| parts(operation).to_vec();
     let all: Vec<&Operation> = operations.iter().filter(|it| it.outcome == Outcome::Ok).collect();
     let count = all.len();
@@ -225,7 +226,7 @@ pub fn keeps(operations: &[Operation], axiom: Axiom) -> bool {
     for node in 1..=count {
         base[0][node] = true;
         for other in 1..=count {
-            base[node][other] |= Keep::Sessions.before(all[node - 1], all[other - 1]);
+            base[node][other] |= Keep::Sessions.must_precede(all[node - 1], all[other - 1]);
         }
     }
     for (reader, _, _, writer) in &reads {

@@ -34,7 +34,7 @@ mod subject;
 #[cfg(test)]
 mod tests;
 
-pub use models::{SYNTHETIC, SyntheticModel, Violation, synthetic};
-pub use script::script;
+pub use models::{SYNTHETIC, SyntheticModel, Violation, find_synthetic_model};
+pub use script::parse_script;
 pub use simulate::{SyntheticOptions, generate, to_events};
 pub use subject::BANK_TOTAL;

@@ -84,8 +84,8 @@ pub const SYNTHETIC: &[SyntheticModel] = &[
         property: "linearizable",
         violations: &[
             violation("fifo-swap", plant::order_swap_queue),
-            violation("phantom-dequeue", plant::phantom),
-            violation("dup-dequeue", plant::duplicate),
+            violation("phantom-dequeue", plant::plant_phantom),
+            violation("dup-dequeue", plant::plant_duplicate),
             violation("false-empty", plant::false_empty),
         ],
         subject: |options| Box::new(Collection::new(options.keys, Discipline::Queue, false)),
@@ -95,8 +95,8 @@ pub const SYNTHETIC: &[SyntheticModel] = &[
         property: "linearizable",
         violations: &[
             violation("lifo-swap", plant::order_swap_stack),
-            violation("phantom-pop", plant::phantom),
-            violation("dup-pop", plant::duplicate),
+            violation("phantom-pop", plant::plant_phantom),
+            violation("dup-pop", plant::plant_duplicate),
             violation("false-empty", plant::false_empty),
         ],
         subject: |options| Box::new(Collection::new(options.keys, Discipline::Stack, false)),
@@ -106,8 +106,8 @@ pub const SYNTHETIC: &[SyntheticModel] = &[
         property: "linearizable",
         violations: &[
             violation("priority-swap", plant::order_swap_priority),
-            violation("phantom-delete", plant::phantom),
-            violation("dup-delete", plant::duplicate),
+            violation("phantom-delete", plant::plant_phantom),
+            violation("dup-delete", plant::plant_duplicate),
             violation("false-empty", plant::false_empty),
         ],
         subject: |options| Box::new(Collection::new(options.keys, Discipline::Priority, false)),
@@ -163,8 +163,8 @@ pub const SYNTHETIC: &[SyntheticModel] = &[
         property: "exactly-once",
         violations: &[
             violation("lost-element", plant::lost_enqueues),
-            violation("duplicate-element", plant::duplicate),
-            violation("unexpected-element", plant::phantom),
+            violation("duplicate-element", plant::plant_duplicate),
+            violation("unexpected-element", plant::plant_phantom),
         ],
         subject: |options| Box::new(Collection::new(options.keys, Discipline::Queue, true)),
     },
@@ -187,6 +187,6 @@ pub const SYNTHETIC: &[SyntheticModel] = &[
 ];
 
 /// Finds the kind of history for a model.
-pub fn synthetic(model: &str) -> Option<&'static SyntheticModel> {
+pub fn find_synthetic_model(model: &str) -> Option<&'static SyntheticModel> {
     SYNTHETIC.iter().find(|it| it.model == model)
 }

@@ -19,7 +19,7 @@ use history::{Event, EventKind, Operation, Process, Value, operations};
 /// # Panics
 ///
 /// Panics if the text is not in this notation.
-pub fn script(text: &str) -> Vec<Operation> {
+pub fn parse_script(text: &str) -> Vec<Operation> {
     let mut events = Vec::new();
     let mut open: HashMap<u64, (String, Option<Value>, Value)> = HashMap::new();
     for step in text.split(" ; ") {

@@ -175,7 +175,7 @@ impl Log {
 
     fn invoke(&mut self, process: u64, request: &Request) -> usize {
         let index = self.tick();
-        let invoked = self.shared.ask(&request.argument);
+        let invoked = self.shared.share_argument(&request.argument);
         self.operations.push(Operation {
             process,
             f: request.f.into(),
@@ -198,7 +198,7 @@ impl Log {
         let operation = &mut self.operations[position];
         let (outcome, result) = match response {
             Response::Ok(result) => {
-                (Outcome::Ok, self.shared.share(&operation.key, &operation.invoked, result))
+                (Outcome::Ok, self.shared.share_result(&operation.key, &operation.invoked, result))
             }
             Response::Refused => (Outcome::Fail, operation.invoked.clone()),
         };
@@ -252,6 +252,6 @@ pub fn to_events(operations: &[Operation]) -> Vec<Event> {
 }
 
 /// A uniformly distributed number below `count`.
-pub(super) fn below(random: &mut impl Rng, count: usize) -> usize {
+pub(super) fn random_below(random: &mut impl Rng, count: usize) -> usize {
     random.random_range(0..count.max(1))
 }

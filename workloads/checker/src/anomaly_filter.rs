@@ -21,7 +21,7 @@ impl AnomalyFilter {
     }
 
     /// Whether this kind counts.
-    pub fn counts(&self, kind: &str) -> bool {
+    pub fn includes_kind(&self, kind: &str) -> bool {
         let is_in = |names: &[String]| names.iter().any(|name| name.eq_ignore_ascii_case(kind));
         !is_in(&self.ignored) && (self.only.is_empty() || is_in(&self.only))
     }
@@ -45,7 +45,7 @@ pub fn check_filtered(
         return Ok(check);
     }
     let all = check.anomalies.len();
-    check.anomalies.retain(|anomaly| filter.counts(&anomaly.kind));
+    check.anomalies.retain(|anomaly| filter.includes_kind(&anomaly.kind));
     if check.anomalies.is_empty() {
         // A budget may have ended the search for others.
         check.verdict = if check.reason.is_some() { Verdict::Unknown } else { Verdict::Valid };

@@ -5,7 +5,7 @@
 use history::moments::duration;
 use history::{Float, Operation, Outcome, Value};
 
-use super::findings::measured;
+use super::findings::measurement;
 use crate::model::UnsuitableOperation;
 use crate::order::{has_times, needs_times};
 use crate::{Budget, Check, CheckOptions, Verdict};
@@ -26,7 +26,7 @@ pub struct Window {
 
 impl Window {
     /// Share of operations that took effect. None without operations.
-    pub fn share(&self) -> Option<f64> {
+    pub fn success_rate(&self) -> Option<f64> {
         let total = self.ok + self.fail + self.info;
         (total > 0).then(|| self.ok as f64 / total as f64)
     }
@@ -106,7 +106,7 @@ fn longest_outage(operations: &[Operation]) -> Option<Outage> {
 
 /// Time from `moment` (nanoseconds since the run began) until every node had answered again. None
 /// if a node never did. The nodes are those that operations were sent to.
-pub fn recovery(operations: &[Operation], moment: u64) -> Option<u64> {
+pub fn recovery_time(operations: &[Operation], moment: u64) -> Option<u64> {
     let mut first: std::collections::BTreeMap<Option<&str>, Option<u64>> =
         std::collections::BTreeMap::new();
     for operation in operations {
@@ -139,22 +139,22 @@ pub(super) fn check(
     let measure = availability(operations, WINDOW);
     let share = |share: f64| Value::Float(Float(share));
     let mut measurements = vec![
-        measured("ok", measure.all.ok),
-        measured("fail", measure.all.fail),
-        measured("info", measure.all.info),
+        measurement("ok", measure.all.ok),
+        measurement("fail", measure.all.fail),
+        measurement("info", measure.all.info),
     ];
-    if let Some(all) = measure.all.share() {
-        measurements.push(measured("share that succeeded", share(all)));
+    if let Some(all) = measure.all.success_rate() {
+        measurements.push(measurement("share that succeeded", share(all)));
     }
-    let worst = measure.windows.iter().filter_map(Window::share).min_by(f64::total_cmp);
+    let worst = measure.windows.iter().filter_map(Window::success_rate).min_by(f64::total_cmp);
     if let Some(worst) = worst {
-        measurements.push(measured("share that succeeded in the worst second", share(worst)));
+        measurements.push(measurement("share that succeeded in the worst second", share(worst)));
     }
     let outage = measure.longest_outage;
     if let Some(outage) = outage {
         let millis = |nanoseconds: u64| Value::Float(Float(nanoseconds as f64 / 1e6));
-        measurements.push(measured("longest outage, ms", millis(outage.length())));
-        measurements.push(measured("longest outage from, ms", millis(outage.from)));
+        measurements.push(measurement("longest outage, ms", millis(outage.length())));
+        measurements.push(measurement("longest outage from, ms", millis(outage.from)));
     }
     let summary = format!(
         "{} of {} operations succeeded; the longest time without a success was {}",
@@ -170,31 +170,31 @@ pub(super) fn check(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::script::script;
+    use crate::script::parse_script;
 
     #[test]
     fn operations_count_where_they_began() {
         // Events are 1 ms apart: operations begin at 0, 2, 4 and 6 ms.
-        let history = script("0 read -> 1 ; 0 read -> 1 ! ; 0 read -> 1 ; 0 read -> 1 ?");
+        let history = parse_script("0 read -> 1 ; 0 read -> 1 ! ; 0 read -> 1 ; 0 read -> 1 ?");
         let measure = availability(&history, 4_000_000);
         assert_eq!(
             measure.windows,
             [Window { ok: 1, fail: 1, info: 0 }, Window { ok: 1, fail: 0, info: 1 }]
         );
-        assert_eq!(measure.all.share(), Some(0.5));
+        assert_eq!(measure.all.success_rate(), Some(0.5));
     }
 
     #[test]
     fn the_longest_outage_is_between_two_successes() {
         let history =
-            script("0 read -> 1 ; 0 read -> 1 ! ; 0 read -> 1 ! ; 0 read -> 1 ; 0 read -> 1");
+            parse_script("0 read -> 1 ; 0 read -> 1 ! ; 0 read -> 1 ! ; 0 read -> 1 ; 0 read -> 1");
         let outage = availability(&history, WINDOW).longest_outage.unwrap();
         assert_eq!(outage, Outage { from: 1_000_000, to: 7_000_000 });
     }
 
     #[test]
     fn an_outage_may_last_to_the_end() {
-        let history = script("0 read -> 1 ; 0 read -> 1 ! ; 0 read -> 1 !");
+        let history = parse_script("0 read -> 1 ; 0 read -> 1 ! ; 0 read -> 1 !");
         let outage = availability(&history, WINDOW).longest_outage.unwrap();
         assert_eq!(outage, Outage { from: 1_000_000, to: 5_000_000 });
         assert_eq!(availability(&[], WINDOW).longest_outage, None);
@@ -202,11 +202,11 @@ mod tests {
 
     #[test]
     fn all_nodes_must_answer_again() {
-        let mut history = script("0 read -> 1 ; 1 read -> 1 ; 0 read -> 1 ; 1 read -> 1");
+        let mut history = parse_script("0 read -> 1 ; 1 read -> 1 ; 0 read -> 1 ; 1 read -> 1");
         for operation in &mut history {
             operation.node = Some(format!("n{}", operation.process).into());
         }
-        assert_eq!(recovery(&history, 2_000_000), Some(3_000_000));
-        assert_eq!(recovery(&history, 5_000_000), None);
+        assert_eq!(recovery_time(&history, 2_000_000), Some(3_000_000));
+        assert_eq!(recovery_time(&history, 5_000_000), None);
     }
 }

@@ -23,27 +23,27 @@ pub(super) struct Bounds {
 
 impl Bounds {
     /// An addition was invoked.
-    pub(super) fn asked(&mut self, moment: u64, amount: i64) {
+    pub(super) fn on_invoked(&mut self, moment: u64, amount: i64) {
         if amount >= 0 {
             self.high += i128::from(amount);
         } else {
             self.low += i128::from(amount);
         }
-        self.note(moment);
+        self.record_read_start(moment);
     }
 
     /// An addition was acknowledged.
-    pub(super) fn acknowledged(&mut self, moment: u64, amount: i64) {
+    pub(super) fn on_acknowledged(&mut self, moment: u64, amount: i64) {
         if amount >= 0 {
             self.low += i128::from(amount);
         } else {
             self.high += i128::from(amount);
         }
-        self.note(moment);
+        self.record_read_start(moment);
     }
 
     /// The bounds over all moments from `since` on. `since` must not decrease between calls.
-    pub(super) fn since(&self, since: u64) -> (i128, i128) {
+    pub(super) fn range_since(&self, since: u64) -> (i128, i128) {
         let low = self.lows.partition_point(|&(moment, _)| moment < since);
         let high = self.highs.partition_point(|&(moment, _)| moment < since);
         (
@@ -53,7 +53,7 @@ impl Bounds {
     }
 
     /// Records the bounds at the moment at which a read begins.
-    pub(super) fn note(&mut self, moment: u64) {
+    pub(super) fn record_read_start(&mut self, moment: u64) {
         while self.lows.last().is_some_and(|&(_, low)| low >= self.low) {
             self.lows.pop();
         }
@@ -72,24 +72,24 @@ mod tests {
     #[test]
     fn a_crashed_addition_may_or_may_not_count() {
         let mut bounds = Bounds::default();
-        bounds.asked(0, 5);
-        bounds.note(1);
-        assert_eq!(bounds.since(1), (0, 5));
+        bounds.on_invoked(0, 5);
+        bounds.record_read_start(1);
+        assert_eq!(bounds.range_since(1), (0, 5));
     }
 
     #[test]
     fn the_bounds_are_those_of_one_moment_of_the_interval() {
         let mut bounds = Bounds::default();
-        bounds.asked(0, 10);
-        bounds.note(1);
-        bounds.acknowledged(2, 10);
-        bounds.asked(3, -4);
+        bounds.on_invoked(0, 10);
+        bounds.record_read_start(1);
+        bounds.on_acknowledged(2, 10);
+        bounds.on_invoked(3, -4);
         // The increment had been acknowledged before the decrement was invoked.
-        assert_eq!(bounds.since(1), (0, 10));
-        assert_eq!(bounds.since(2), (6, 10));
-        bounds.acknowledged(4, -4);
-        bounds.note(5);
-        assert_eq!(bounds.since(5), (6, 6));
+        assert_eq!(bounds.range_since(1), (0, 10));
+        assert_eq!(bounds.range_since(2), (6, 10));
+        bounds.on_acknowledged(4, -4);
+        bounds.record_read_start(5);
+        assert_eq!(bounds.range_since(5), (6, 6));
     }
 
     /// Compares with the definition, which considers every moment of the interval.
@@ -107,24 +107,24 @@ mod tests {
                     0 => {
                         let amount = random.random_range(-5..=5_i64);
                         open.push(amount);
-                        bounds.asked(now, amount);
+                        bounds.on_invoked(now, amount);
                         low += i128::from(amount.min(0));
                         high += i128::from(amount.max(0));
                     }
                     1 if !open.is_empty() => {
                         let amount = open.swap_remove(random.random_range(0..open.len()));
-                        bounds.acknowledged(now, amount);
+                        bounds.on_acknowledged(now, amount);
                         low += i128::from(amount.max(0));
                         high += i128::from(amount.min(0));
                     }
-                    _ => bounds.note(now),
+                    _ => bounds.record_read_start(now),
                 }
                 moments.push((low, high));
                 let since = random.random_range(0..=now);
                 let interval = &moments[since as usize..];
                 let lowest = interval.iter().map(|it| it.0).min().unwrap();
                 let highest = interval.iter().map(|it| it.1).max().unwrap();
-                assert_eq!(bounds.since(since), (lowest, highest));
+                assert_eq!(bounds.range_since(since), (lowest, highest));
             }
         }
     }

@@ -5,11 +5,11 @@
 //! bounds are necessary for linearizability, but not sufficient: two reads within their bounds may
 //! still contradict each other.
 
-use history::plural::counted;
+use history::plural::format_count;
 use history::{Operation, Outcome, Value};
 
 use super::bounds::Bounds;
-use super::findings::{Findings, Spending, VerdictBasis, brief, measured};
+use super::findings::{Findings, Spending, VerdictBasis, format_truncated, measurement};
 use super::order::{Moment, by_key, moments};
 use crate::model::{Initial, UnsuitableOperation};
 use crate::{Budget, Check, CheckOptions};
@@ -71,17 +71,17 @@ pub(super) fn check(
     }
     let reads = judge.reads;
     let measurements = vec![
-        measured("reads", reads),
-        measured("reads too low", judge.findings.count("counter-too-low")),
-        measured("reads too high", judge.findings.count("counter-too-high")),
+        measurement("reads", reads),
+        measurement("reads too low", judge.findings.count("counter-too-low")),
+        measurement("reads too high", judge.findings.count("counter-too-high")),
     ];
-    let summary = format!("{} within bounds", counted(reads, "read"));
+    let summary = format!("{} within bounds", format_count(reads, "read"));
     // Additions alone are valid, as the published verdicts of such histories say.
     let has_only_additions = actions.iter().all(|action| matches!(action, Action::Add(_)));
     let compared = if has_only_additions { actions.len() as u64 } else { reads };
     let valid =
         VerdictBasis::new(compared, summary, "no read succeeded").without_unread_keys(operations);
-    Ok(judge.findings.check("counter-bounds", spent, valid, measurements))
+    Ok(judge.findings.into_check("counter-bounds", spent, valid, measurements))
 }
 
 fn action(operation: &Operation) -> Result<Action, UnsuitableOperation> {
@@ -105,8 +105,8 @@ fn action(operation: &Operation) -> Result<Action, UnsuitableOperation> {
         got: format!(
             "{} {} -> {}",
             operation.f,
-            brief(&operation.invoked),
-            brief(&operation.result)
+            format_truncated(&operation.invoked),
+            format_truncated(&operation.result)
         ),
     })
 }
@@ -143,13 +143,13 @@ impl<'a> Judge<'a> {
             }
             let acknowledged = operation.outcome == Outcome::Ok;
             match (self.actions[position], moment) {
-                (Action::Add(amount), Moment::Invoked(_)) => bounds.asked(now, amount),
+                (Action::Add(amount), Moment::Invoked(_)) => bounds.on_invoked(now, amount),
                 (Action::Add(amount), Moment::Completed(_)) if acknowledged => {
-                    bounds.acknowledged(now, amount);
+                    bounds.on_acknowledged(now, amount);
                     last = Some(position);
                 }
                 (Action::Read, Moment::Invoked(_)) if acknowledged => {
-                    bounds.note(now);
+                    bounds.record_read_start(now);
                     open.push(Begun { position, since: now, last });
                 }
                 (Action::Read, Moment::Completed(_)) if acknowledged => {
@@ -157,7 +157,7 @@ impl<'a> Judge<'a> {
                     let begun = open.swap_remove(begun.expect("a completion has an invocation"));
                     self.reads += 1;
                     let value = i128::from(operation.result.as_i64().unwrap_or(0));
-                    let (low, high) = bounds.since(begun.since);
+                    let (low, high) = bounds.range_since(begun.since);
                     match self.start.map(i128::from) {
                         Some(start) if value < start + low => {
                             self.too_low(key, begun, start + low, value);
@@ -278,20 +278,21 @@ mod tests {
     use super::*;
     use crate::Verdict;
     use crate::script::{
-        assert_proves_nothing, judged, judged_with, kinds, number, options, words,
+        anomaly_kinds, assert_proves_nothing, check_script, explanations, judged_with,
+        measurement_value, options,
     };
 
     #[track_caller]
     fn valid(text: &str) {
-        let check = judged(check, text);
-        assert_eq!(check.verdict, Verdict::Valid, "{text}: {}", words(&check));
+        let check = check_script(check, text);
+        assert_eq!(check.verdict, Verdict::Valid, "{text}: {}", explanations(&check));
     }
 
     #[track_caller]
     fn invalid(text: &str, kind: &str) {
-        let check = judged(check, text);
+        let check = check_script(check, text);
         assert_eq!(check.verdict, Verdict::Invalid, "{text}");
-        assert_eq!(kinds(&check), [kind], "{text}");
+        assert_eq!(anomaly_kinds(&check), [kind], "{text}");
     }
 
     #[test]
@@ -319,8 +320,8 @@ mod tests {
     #[test]
     fn a_failed_addition_is_not_seen() {
         valid("0 add 2 ! ; 1 read -> 0");
-        let check = judged(check, "0 add 2 ! ; 1 read -> 2");
-        assert!(words(&check).contains("had failed"), "{}", words(&check));
+        let check = check_script(check, "0 add 2 ! ; 1 read -> 2");
+        assert!(explanations(&check).contains("had failed"), "{}", explanations(&check));
     }
 
     #[test]
@@ -356,22 +357,22 @@ mod tests {
             Verdict::Valid
         );
         let check = with(Initial::Any, "0 read -> 9 ; 0 add 1 ; 0 read -> 9");
-        assert_eq!(kinds(&check), ["counter-too-low"]);
+        assert_eq!(anomaly_kinds(&check), ["counter-too-low"]);
         let check = with(Initial::Any, "0 read -> 9 ; 0 add 1 ; 0 read -> 11");
-        assert_eq!(kinds(&check), ["counter-too-high"]);
+        assert_eq!(anomaly_kinds(&check), ["counter-too-high"]);
     }
 
     #[test]
     fn all_reads_out_of_bounds_are_counted() {
         let text = vec!["0 read -> 1"; 20].join(" ; ");
-        let check = judged(check, &text);
-        assert_eq!(number(&check, "reads too high"), 20.into());
+        let check = check_script(check, &text);
+        assert_eq!(measurement_value(&check, "reads too high"), 20.into());
         assert_eq!(check.anomalies.len(), 8);
     }
 
     #[test]
     fn other_operations_are_refused() {
-        let history = crate::script::script("0 add \"x\"");
+        let history = crate::script::parse_script("0 add \"x\"");
         assert!(check(&history, &options(), &crate::linearizable::Unlimited).is_err());
     }
 }

@@ -8,7 +8,7 @@ use history::{Operation, Outcome, plural};
 use super::{Check, Verdict};
 
 /// Checks that each of the `required` functions succeeded at least once.
-pub fn exercised(operations: &[Operation], required: &[&str]) -> Check {
+pub fn check_exercised(operations: &[Operation], required: &[&str]) -> Check {
     let count = |f: &str| {
         operations
             .iter()

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use history::plural::{count, counted};
+use history::plural::{count, format_count};
 use history::{EventKind, Operation, Outcome, Value};
 
 use crate::order::by_key;
@@ -32,9 +32,9 @@ impl VerdictBasis {
     }
 
     /// Notes things that were not checked, for example 3 of `noun` "key" with `which` "without a read".
-    pub(super) fn without(mut self, count: u64, noun: &str, which: &str) -> VerdictBasis {
+    pub(super) fn with_unchecked(mut self, count: u64, noun: &str, which: &str) -> VerdictBasis {
         if count > 0 {
-            self.left_out.push(format!("{} {which}", counted(count, noun)));
+            self.left_out.push(format!("{} {which}", format_count(count, noun)));
         }
         self
     }
@@ -46,7 +46,7 @@ impl VerdictBasis {
         functions: &[&str],
     ) -> VerdictBasis {
         let others = operations.iter().filter(|other| !functions.contains(&other.f.as_str()));
-        self.without(others.count() as u64, "operation", "of other functions")
+        self.with_unchecked(others.count() as u64, "operation", "of other functions")
     }
 
     /// Notes, as not checked, the keys on which no read succeeded.
@@ -56,11 +56,11 @@ impl VerdictBasis {
         };
         let keys = by_key(operations);
         let unread = keys.iter().filter(|(_, members)| !members.iter().any(is_read));
-        self.without(unread.count() as u64, "key", "without a read")
+        self.with_unchecked(unread.count() as u64, "key", "without a read")
     }
 
     fn summary(self, operations: &[Operation]) -> String {
-        let mut summary = self.claim + &unanswered(operations);
+        let mut summary = self.claim + &describe_unanswered(operations);
         if !self.left_out.is_empty() {
             summary += &format!("; left out: {}", self.left_out.join(", "));
         }
@@ -70,7 +70,7 @@ impl VerdictBasis {
 
 /// The end of the summary of a valid history: the operations that returned nothing to compare, such
 /// as `; of 20 operations 3 failed and 1 has an unknown outcome`. Empty if there are none.
-pub(super) fn unanswered(operations: &[Operation]) -> String {
+pub(super) fn describe_unanswered(operations: &[Operation]) -> String {
     let with = |outcome| operations.iter().filter(|other| other.outcome == outcome).count() as u64;
     let failed = with(Outcome::Fail);
     let unknown = with(Outcome::Info);
@@ -83,7 +83,7 @@ pub(super) fn unanswered(operations: &[Operation]) -> String {
     if parts.is_empty() {
         return String::new();
     }
-    format!("; of {} {}", counted(operations.len() as u64, "operation"), parts.join(" and "))
+    format!("; of {} {}", format_count(operations.len() as u64, "operation"), parts.join(" and "))
 }
 
 /// The anomalies found in `operations`.
@@ -154,7 +154,7 @@ impl<'a> Findings<'a> {
 
     /// The check: invalid if there are anomalies, else unknown if `spent` names an exhausted
     /// budget or nothing was compared, else valid.
-    pub(super) fn check(
+    pub(super) fn into_check(
         self,
         name: &str,
         spent: Option<String>,
@@ -214,7 +214,7 @@ fn evidence(label: String, text: String, operation: &Operation) -> Counterexampl
 pub(super) fn text(operation: &Operation) -> String {
     let argument = match &operation.invoked {
         Value::Null => String::new(),
-        value => format!(" {}", brief(value)),
+        value => format!(" {}", format_truncated(value)),
     };
     let f = &operation.f;
     match operation.outcome {
@@ -223,16 +223,16 @@ pub(super) fn text(operation: &Operation) -> String {
         }
         Outcome::Ok if operation.result.is_null() => format!("{f}{argument} -> nothing"),
         Outcome::Ok if operation.invoked.is_null() => {
-            format!("{f} -> {}", brief(&operation.result))
+            format!("{f} -> {}", format_truncated(&operation.result))
         }
-        Outcome::Ok => format!("{f}{argument} -> {}", brief(&operation.result)),
+        Outcome::Ok => format!("{f}{argument} -> {}", format_truncated(&operation.result)),
         Outcome::Fail => format!("{f}{argument} (failed)"),
         Outcome::Info => format!("{f}{argument} (unknown outcome)"),
     }
 }
 
 /// Formats a value, and cuts it if it is long.
-pub(super) fn brief(value: &Value) -> String {
+pub(super) fn format_truncated(value: &Value) -> String {
     let text = value.to_string();
     match text.char_indices().nth(VALUE_CHARS) {
         Some((cut, _)) => format!("{}... ({} characters)", &text[..cut], text.chars().count()),
@@ -241,12 +241,12 @@ pub(super) fn brief(value: &Value) -> String {
 }
 
 /// Formats at most `limit` values, and the number of the others.
-pub(super) fn some_of<'v>(
+pub(super) fn format_at_most<'v>(
     values: impl ExactSizeIterator<Item = &'v Value>,
     limit: usize,
 ) -> String {
     let total = values.len();
-    let mut words: Vec<String> = values.take(limit).map(brief).collect();
+    let mut words: Vec<String> = values.take(limit).map(format_truncated).collect();
     if total > limit {
         words.push(format!("and {} more", total - limit));
     }
@@ -254,7 +254,7 @@ pub(super) fn some_of<'v>(
 }
 
 /// A measurement of a check.
-pub(super) fn measured(name: &str, value: impl Into<Value>) -> Measurement {
+pub(super) fn measurement(name: &str, value: impl Into<Value>) -> Measurement {
     Measurement { name: name.to_owned(), value: value.into() }
 }
 

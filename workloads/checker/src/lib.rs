@@ -54,7 +54,7 @@ mod watch;
 
 pub use anomaly_filter::{AnomalyFilter, check_filtered};
 pub use anomaly_kinds::anomaly_kinds;
-pub use exercised::{commonest_error, exercised};
+pub use exercised::{check_exercised, commonest_error};
 pub use lookalike::explain_lookalikes;
 pub use session::Guarantee;
 pub use table::{

@@ -16,11 +16,11 @@
 //! token lower than one that it has accepted (Kleppmann, "How to do distributed locking", 2016).
 
 use history::moments::{self, duration};
-use history::plural::counted;
+use history::plural::format_count;
 use history::{Operation, Outcome, Value};
 use rustc_hash::FxHashMap;
 
-use super::findings::{Findings, Spending, VerdictBasis, brief, measured};
+use super::findings::{Findings, Spending, VerdictBasis, format_truncated, measurement};
 use super::order::{Moment, by_key, has_times, moments, needs_times};
 use crate::model::UnsuitableOperation;
 use crate::{Budget, Check, CheckOptions};
@@ -108,28 +108,29 @@ fn judge(
             Question::Fencing => given.saturating_sub(1) + used.saturating_sub(1),
         };
     }
-    let measurements = vec![measured("acquisitions", acquisitions)];
+    let measurements = vec![measurement("acquisitions", acquisitions)];
     let valid = match question {
         Question::Exclusion => {
-            let summary = format!("{} without a conflict", counted(acquisitions, "acquisition"));
+            let summary =
+                format!("{} without a conflict", format_count(acquisitions, "acquisition"));
             VerdictBasis::new(compared, summary, "no lock was acquired more than once")
         }
         Question::Fencing => {
-            let summary = format!("{} without a conflict", counted(tokens, "acquisition"));
+            let summary = format!("{} without a conflict", format_count(tokens, "acquisition"));
             VerdictBasis::new(
                 compared,
                 summary,
                 "no lock was granted with a fencing token twice, or used with one twice, so \
                  there are no tokens to compare",
             )
-            .without(acquisitions - tokens, "acquisition", "without a token")
+            .with_unchecked(acquisitions - tokens, "acquisition", "without a token")
         }
     };
     let name = match question {
         Question::Exclusion => "mutual-exclusion",
         Question::Fencing => "fencing",
     };
-    let check = findings.check(name, spent, valid, measurements);
+    let check = findings.into_check(name, spent, valid, measurements);
     let is_open = lacks_times && check.anomalies.is_empty();
     Ok(if is_open { needs_times(name, "whether a lease had ended") } else { check })
 }
@@ -141,8 +142,8 @@ fn action(operation: &Operation) -> Result<Action, UnsuitableOperation> {
         got: format!(
             "{} {} -> {}",
             operation.f,
-            brief(&operation.invoked),
-            brief(&operation.result)
+            format_truncated(&operation.invoked),
+            format_truncated(&operation.result)
         ),
     };
     match operation.f.as_str() {
@@ -319,18 +320,18 @@ impl Lock<'_, '_> {
 mod tests {
     use super::*;
     use crate::Verdict;
-    use crate::script::{assert_proves_nothing, judged, kinds, words};
+    use crate::script::{anomaly_kinds, assert_proves_nothing, check_script, explanations};
 
     #[track_caller]
     fn valid(text: &str) {
-        let check = judged(check_exclusion, text);
-        assert_eq!(check.verdict, Verdict::Valid, "{text}: {}", words(&check));
+        let check = check_script(check_exclusion, text);
+        assert_eq!(check.verdict, Verdict::Valid, "{text}: {}", explanations(&check));
     }
 
     #[track_caller]
     fn invalid(text: &str) {
-        let check = judged(check_exclusion, text);
-        assert_eq!(kinds(&check), ["two-holders"], "{text}");
+        let check = check_script(check_exclusion, text);
+        assert_eq!(anomaly_kinds(&check), ["two-holders"], "{text}");
     }
 
     #[test]
@@ -373,7 +374,7 @@ mod tests {
 
     #[test]
     fn the_late_release_is_shown() {
-        let check = judged(check_exclusion, "0 acquire ; 1 acquire ; 0 release");
+        let check = check_script(check_exclusion, "0 acquire ; 1 acquire ; 0 release");
         expect_test::expect![[r#"
             two-holders
               A: acquire -> nothing
@@ -382,15 +383,18 @@ mod tests {
               A got the lock (event 1) and did not ask to release it before C.
               B got it too, 2 ms after A, while A surely held it.
         "#]]
-        .assert_eq(&words(&check));
+        .assert_eq(&explanations(&check));
     }
 
     #[test]
     fn tokens_grow() {
-        let fenced = |text: &str| judged(check_fencing, text);
+        let fenced = |text: &str| check_script(check_fencing, text);
         assert_eq!(fenced("0 acquire -> 1 ; 1 acquire -> 2").verdict, Verdict::Valid);
-        assert_eq!(kinds(&fenced("0 acquire -> 2 ; 1 acquire -> 1")), ["token-not-growing"]);
-        assert_eq!(kinds(&fenced("0 acquire -> 1 ; 1 acquire -> 1")), ["token-reused"]);
+        assert_eq!(
+            anomaly_kinds(&fenced("0 acquire -> 2 ; 1 acquire -> 1")),
+            ["token-not-growing"]
+        );
+        assert_eq!(anomaly_kinds(&fenced("0 acquire -> 1 ; 1 acquire -> 1")), ["token-reused"]);
         // Concurrent operations may have any order.
         assert_eq!(fenced("0 acquire -> 2 | 1 acquire -> 1").verdict, Verdict::Valid);
         assert_proves_nothing(check_fencing, "0 acquire -> 2 ; 1 acquire -> 1 ?");
@@ -398,9 +402,9 @@ mod tests {
 
     #[test]
     fn an_older_token_is_not_accepted_after_a_newer_one() {
-        let fenced = |text: &str| judged(check_fencing, text);
+        let fenced = |text: &str| check_script(check_fencing, text);
         assert_eq!(fenced("0 use 1 ; 1 use 2 ; 1 use 2").verdict, Verdict::Valid);
-        assert_eq!(kinds(&fenced("1 use 2 ; 0 use 1")), ["stale-token-accepted"]);
+        assert_eq!(anomaly_kinds(&fenced("1 use 2 ; 0 use 1")), ["stale-token-accepted"]);
         assert_eq!(fenced("1 use 2 ; 0 use 1 ! ; 1 use 2").verdict, Verdict::Valid);
         assert_eq!(fenced("1 use 2 | 0 use 1").verdict, Verdict::Valid);
     }
@@ -410,7 +414,7 @@ mod tests {
     fn holders_overlap_as_in_the_definition() {
         use crate::script::options;
         use rand::{RngExt, SeedableRng};
-        use synthetic::{SyntheticOptions, generate, synthetic};
+        use synthetic::{SyntheticOptions, find_synthetic_model, generate};
         let mut random = rand_chacha::ChaCha8Rng::seed_from_u64(7);
         let mut invalid = 0;
         for seed in 0..1000 {
@@ -422,7 +426,8 @@ mod tests {
                 at: 0.0,
                 seed,
             };
-            let (mut history, _) = generate(synthetic("lock").unwrap(), None, &shape).unwrap();
+            let (mut history, _) =
+                generate(find_synthetic_model("lock").unwrap(), None, &shape).unwrap();
             for operation in &mut history {
                 if operation.outcome == Outcome::Fail && random.random_bool(0.2) {
                     operation.outcome = Outcome::Ok;

@@ -12,11 +12,11 @@
 //! For each pair of keys that is read together, one read that saw the first key without the second
 //! is enough. The time is therefore linear in the history, if reads have few keys.
 
-use history::plural::counted;
+use history::plural::format_count;
 use history::{Operation, Outcome, Value};
 use rustc_hash::FxHashMap;
 
-use super::findings::{Findings, Spending, VerdictBasis, brief, measured};
+use super::findings::{Findings, Spending, VerdictBasis, format_truncated, measurement};
 use crate::model::UnsuitableOperation;
 use crate::{Budget, Check, CheckOptions, Verdict};
 
@@ -85,19 +85,19 @@ pub(super) fn check(
         }
     }
     let measurements = vec![
-        measured("reads", reads.len() as u64),
-        measured("reads too early to tell", judge.early),
-        measured("reads too late to tell", judge.late),
+        measurement("reads", reads.len() as u64),
+        measurement("reads too early to tell", judge.early),
+        measurement("reads too late to tell", judge.late),
     ];
     let forks = judge.findings.count("long-fork");
-    let summary = format!("{} in one order", counted(reads.len() as u64, "read"));
+    let summary = format!("{} in one order", format_count(reads.len() as u64, "read"));
     let valid = VerdictBasis::new(reads.len() as u64 - judge.early, summary, "no read saw a write")
-        .without(
+        .with_unchecked(
             judge.early + judge.late,
             "read",
             "that saw all writes or none, and so reveal no order of the writes",
         );
-    let mut check = judge.findings.check("long-fork", spent, valid, measurements);
+    let mut check = judge.findings.into_check("long-fork", spent, valid, measurements);
     if forks > 0 {
         check.broken.push("snapshot-isolation".to_owned());
     }
@@ -107,7 +107,7 @@ pub(super) fn check(
         let name = keys.iter().find(|(_, number)| **number == key as u32);
         let reason = format!(
             "key {} was written more than once, so reads of it reveal no order",
-            name.map_or_else(String::new, |(name, _)| brief(name))
+            name.map_or_else(String::new, |(name, _)| format_truncated(name))
         );
         check.verdict = Verdict::Unknown;
         check.summary = format!("not decided: {reason}");
@@ -138,7 +138,7 @@ fn unsuitable(operation: &Operation) -> UnsuitableOperation {
     UnsuitableOperation {
         index: operation.invoke_index,
         expected: r#"a list of micro-operations such as ["r",1,null] or ["w",1,1]"#,
-        got: format!("{} {}", operation.f, brief(&operation.invoked)),
+        got: format!("{} {}", operation.f, format_truncated(&operation.invoked)),
     }
 }
 
@@ -182,7 +182,7 @@ impl<'a> Judge<'a> {
                     continue;
                 }
                 self.findings.add("long-fork", None, &[other, position], || {
-                    fork(&brief(x), &brief(y), operations, other, position)
+                    fork(&format_truncated(x), &format_truncated(y), operations, other, position)
                 });
                 // One pair of keys suffices for these two reads.
                 return seen.len() * unseen.len();
@@ -208,10 +208,10 @@ impl<'a> Judge<'a> {
             vec![
                 format!(
                     "A, the only {f} of {} to {}, failed (event {event}).",
-                    brief(written.1),
-                    brief(key)
+                    format_truncated(written.1),
+                    format_truncated(key)
                 ),
-                format!("B read {} from {}.", brief(written.1), brief(key)),
+                format!("B read {} from {}.", format_truncated(written.1), format_truncated(key)),
                 "What failed must have no effect.".to_owned(),
             ]
         });
@@ -233,44 +233,44 @@ fn fork(x: &str, y: &str, operations: &[Operation], other: usize, position: usiz
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::script::{judged, kinds, number, words};
+    use crate::script::{anomaly_kinds, check_script, explanations, measurement_value};
 
     const FORK: &str = r#"0 txn [["w","x",1]] | 1 txn [["w","y",1]] | 2 read [["r","x",null],["r","y",null]] -> [["r","x",1],["r","y",null]] | 3 read [["r","y",null],["r","x",null]] -> [["r","y",1],["r","x",null]]"#;
 
     #[test]
     fn two_reads_that_disagree_on_the_order_of_two_writes() {
-        let check = judged(check, FORK);
-        assert_eq!(kinds(&check), ["long-fork"]);
+        let check = check_script(check, FORK);
+        assert_eq!(anomaly_kinds(&check), ["long-fork"]);
         assert_eq!(check.broken, ["snapshot-isolation"]);
-        let words = words(&check);
+        let words = explanations(&check);
         assert!(words.contains(r#"A saw the write of "x" and not that of "y""#), "{words}");
     }
 
     #[test]
     fn reads_in_one_order_are_valid() {
-        let check = judged(
+        let check = check_script(
             check,
             r#"0 txn [["w",1,1]] | 1 txn [["w",2,1]] | 2 read [["r",1,null],["r",2,null]] -> [["r",1,1],["r",2,null]] ; 3 read [["r",1,null],["r",2,null]] -> [["r",1,1],["r",2,1]] ; 3 read [["r",1,null],["r",2,null]] -> [["r",1,null],["r",2,null]]"#,
         );
-        assert_eq!(check.verdict, Verdict::Valid, "{}", words(&check));
-        assert_eq!(number(&check, "reads too early to tell"), 1.into());
-        assert_eq!(number(&check, "reads too late to tell"), 1.into());
+        assert_eq!(check.verdict, Verdict::Valid, "{}", explanations(&check));
+        assert_eq!(measurement_value(&check, "reads too early to tell"), 1.into());
+        assert_eq!(measurement_value(&check, "reads too late to tell"), 1.into());
     }
 
     #[test]
     fn reads_of_other_groups_of_keys_are_compared_too() {
-        let check = judged(
+        let check = check_script(
             check,
             r#"0 read [["r",1,null],["r",2,null],["r",3,null]] -> [["r",1,1],["r",2,null],["r",3,null]] ; 0 read [["r",1,null],["r",2,null]] -> [["r",1,null],["r",2,1]]"#,
         );
-        assert_eq!(kinds(&check), ["long-fork"]);
+        assert_eq!(anomaly_kinds(&check), ["long-fork"]);
     }
 
     #[test]
     fn a_key_that_is_written_twice_leaves_it_open() {
         let twice =
             r#"0 txn [["w",1,1]] ; 0 txn [["w",1,2]] ; 0 read [["r",1,null]] -> [["r",1,2]]"#;
-        let check = judged(check, twice);
+        let check = check_script(check, twice);
         assert_eq!(check.verdict, Verdict::Unknown);
         assert!(check.reason.is_some_and(|it| it.contains("written more than once")));
     }
@@ -279,8 +279,8 @@ mod tests {
     fn what_failed_is_not_read() {
         let text =
             |end| format!(r#"0 txn [["w",1,1]] {end} ; 1 read [["r",1,null]] -> [["r",1,1]]"#);
-        assert_eq!(kinds(&judged(check, &text("!"))), ["G1a"]);
-        assert_eq!(judged(check, &text("?")).verdict, Verdict::Valid);
+        assert_eq!(anomaly_kinds(&check_script(check, &text("!"))), ["G1a"]);
+        assert_eq!(check_script(check, &text("?")).verdict, Verdict::Valid);
     }
 
     /// Compares with the definition: some two reads see two keys in opposite orders.
@@ -304,7 +304,7 @@ mod tests {
                 _ if forked => Verdict::Invalid,
                 _ => Verdict::Valid,
             };
-            assert_eq!(judged(check, &text).verdict, expected, "{first:03b} {second:03b}");
+            assert_eq!(check_script(check, &text).verdict, expected, "{first:03b} {second:03b}");
         }
     }
 }

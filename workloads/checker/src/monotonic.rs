@@ -5,12 +5,12 @@
 //! timestamp, the values must grow. In addition, an addition that ended before another began must
 //! have the lower value and the lower timestamp, and no read may be older than an earlier one.
 
-use history::plural::counted;
+use history::plural::format_count;
 use history::{Operation, Outcome, Value};
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::findings::{Findings, Spending, VerdictBasis, brief, measured};
-use super::order::{Moment, acknowledged, by_key, moments, precedes};
+use super::findings::{Findings, Spending, VerdictBasis, format_truncated, measurement};
+use super::order::{Moment, acknowledged_at, by_key, moments, precedes};
 use crate::model::UnsuitableOperation;
 use crate::{Budget, Check, CheckOptions};
 
@@ -86,25 +86,25 @@ fn judge(
         }
     }
     let measurements =
-        vec![measured("rows read", rows), measured("lost", findings.count("lost-row"))];
+        vec![measurement("rows read", rows), measurement("lost", findings.count("lost-row"))];
     let is_single = |action: &&Action| matches!(action, Action::Added(_) | Action::Greatest(_));
     let single = actions.iter().filter(is_single).count() as u64;
-    let summary = format!("{} in order", counted(rows + single, "value"));
+    let summary = format!("{} in order", format_count(rows + single, "value"));
     let compared = (rows + single).saturating_sub(1);
     let valid = VerdictBasis::new(compared, summary, "fewer than two values were added or read")
-        .without(unread, "addition", "that no later read of all rows could miss");
+        .with_unchecked(unread, "addition", "that no later read of all rows could miss");
     let name = match freshness {
         Freshness::RealTime => "monotonic",
         Freshness::Process => "monotonic-per-process",
     };
-    Ok(findings.check(name, spent, valid, measurements))
+    Ok(findings.into_check(name, spent, valid, measurements))
 }
 
 fn action(operation: &Operation) -> Result<Action, UnsuitableOperation> {
     let unsuitable = || UnsuitableOperation {
         index: operation.invoke_index,
         expected: "add with a result [value, timestamp], or read with a list of such rows or an integer",
-        got: format!("{} -> {}", operation.f, brief(&operation.result)),
+        got: format!("{} -> {}", operation.f, format_truncated(&operation.result)),
     };
     match (operation.f.as_str(), operation.outcome, &operation.result) {
         ("add" | "read", Outcome::Fail | Outcome::Info, _) => Ok(Action::Nothing),
@@ -235,7 +235,7 @@ impl Judge<'_, '_> {
         for &position in self.members {
             let Action::Added((value, _)) = self.actions[position] else { continue };
             spending.step(1, values.len() * 16)?;
-            let surely = acknowledged(&self.operations[position]).is_some_and(|it| it < began);
+            let surely = acknowledged_at(&self.operations[position]).is_some_and(|it| it < began);
             if surely && !values.contains(&value) {
                 self.findings.add("lost-row", self.key, &[position, last], || {
                     vec![format!(
@@ -252,17 +252,17 @@ impl Judge<'_, '_> {
 mod tests {
     use super::*;
     use crate::Verdict;
-    use crate::script::{assert_proves_nothing, judged, kinds, words};
+    use crate::script::{anomaly_kinds, assert_proves_nothing, check_script, explanations};
 
     #[track_caller]
     fn valid(text: &str) {
-        let check = judged(check, text);
-        assert_eq!(check.verdict, Verdict::Valid, "{text}: {}", words(&check));
+        let check = check_script(check, text);
+        assert_eq!(check.verdict, Verdict::Valid, "{text}: {}", explanations(&check));
     }
 
     #[track_caller]
     fn invalid(text: &str, kind: &str) {
-        assert_eq!(kinds(&judged(check, text)), [kind], "{text}");
+        assert_eq!(anomaly_kinds(&check_script(check, text)), [kind], "{text}");
     }
 
     #[test]
@@ -299,8 +299,8 @@ mod tests {
     #[test]
     fn per_process_a_read_may_be_old_and_not_older_than_the_one_before() {
         let kinds_of = |text: &str| {
-            let check = judged(check_per_process, text);
-            kinds(&check).into_iter().map(str::to_owned).collect::<Vec<_>>()
+            let check = check_script(check_per_process, text);
+            anomaly_kinds(&check).into_iter().map(str::to_owned).collect::<Vec<_>>()
         };
         assert!(kinds_of("0 read -> 2 ; 1 read -> 1 ; 0 read -> 2").is_empty());
         assert!(kinds_of("0 add -> [1,10] ; 1 read -> []").is_empty());

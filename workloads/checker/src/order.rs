@@ -83,13 +83,13 @@ pub(super) fn moments<'a>(
 
 /// The moment by which an operation certainly had taken effect: the index of its completion, if
 /// that is `ok`.
-pub(super) fn acknowledged(operation: &Operation) -> Option<u64> {
+pub(super) fn acknowledged_at(operation: &Operation) -> Option<u64> {
     operation.complete_index.filter(|_| operation.outcome == Outcome::Ok)
 }
 
 /// Whether `first` certainly had taken effect before `second` began.
 pub(super) fn precedes(first: &Operation, second: &Operation) -> bool {
-    acknowledged(first).is_some_and(|completed| completed < second.invoke_index)
+    acknowledged_at(first).is_some_and(|completed| completed < second.invoke_index)
 }
 
 /// Normalises the name of a key. Keys of maps are texts in JSON and may be any value in EDN, so

@@ -1,7 +1,7 @@
 //! Runs checks on histories in the notation of [`synthetic::script`], for tests.
 
 use history::{Operation, Value};
-pub(crate) use synthetic::script;
+pub(crate) use synthetic::parse_script;
 
 use crate::linearizable::Unlimited;
 use crate::{Budget, Check, CheckFn, CheckOptions, Verdict};
@@ -21,19 +21,19 @@ impl Budget for Nothing {
 }
 
 /// Checks a history in this notation.
-pub(crate) fn judged(check: CheckFn, text: &str) -> Check {
+pub(crate) fn check_script(check: CheckFn, text: &str) -> Check {
     judged_with(check, &options(), text)
 }
 
 /// Checks a history in this notation, with options.
 pub(crate) fn judged_with(check: CheckFn, options: &CheckOptions, text: &str) -> Check {
-    check(&script(text), options, &Unlimited).expect("the operations are those of the model")
+    check(&parse_script(text), options, &Unlimited).expect("the operations are those of the model")
 }
 
 /// Asserts that a history has no anomaly, and nothing that could have been one.
 #[track_caller]
 pub(crate) fn assert_proves_nothing(check: CheckFn, text: &str) {
-    let Check { verdict, summary, .. } = judged(check, text);
+    let Check { verdict, summary, .. } = check_script(check, text);
     let is_vacuous = verdict == Verdict::Unknown && summary.starts_with("nothing was compared");
     assert!(is_vacuous, "{text}: {summary}");
 }
@@ -44,7 +44,7 @@ pub(crate) fn judged_for_nothing(check: CheckFn, operations: &[Operation]) -> Ch
 }
 
 /// The kinds of the anomalies, sorted and without duplicates.
-pub(crate) fn kinds(check: &Check) -> Vec<&str> {
+pub(crate) fn anomaly_kinds(check: &Check) -> Vec<&str> {
     let mut kinds: Vec<&str> = check.anomalies.iter().map(|it| it.kind.as_str()).collect();
     kinds.sort_unstable();
     kinds.dedup();
@@ -52,13 +52,13 @@ pub(crate) fn kinds(check: &Check) -> Vec<&str> {
 }
 
 /// The measurement of this name.
-pub(crate) fn number(check: &Check, name: &str) -> Value {
+pub(crate) fn measurement_value(check: &Check, name: &str) -> Value {
     let found = check.measurements.iter().find(|it| it.name == name);
     found.unwrap_or_else(|| panic!("no measurement {name}")).value.clone()
 }
 
 /// The explanations of all anomalies, one per line.
-pub(crate) fn words(check: &Check) -> String {
+pub(crate) fn explanations(check: &Check) -> String {
     let mut text = String::new();
     for anomaly in &check.anomalies {
         text.push_str(&format!("{}\n", anomaly.kind));

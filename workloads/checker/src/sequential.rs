@@ -6,12 +6,12 @@
 //! values, and a read that sees a value must see all values that were inserted before its insertion
 //! began, as strict serializability requires.
 
-use history::plural::counted;
+use history::plural::format_count;
 use history::{Operation, Outcome, Value};
 use rustc_hash::FxHashMap;
 
-use super::findings::{Findings, Spending, VerdictBasis, brief, measured};
-use super::order::{acknowledged, by_key, expect_some};
+use super::findings::{Findings, Spending, VerdictBasis, format_truncated, measurement};
+use super::order::{acknowledged_at, by_key, expect_some};
 use crate::model::UnsuitableOperation;
 use crate::{Budget, Check, CheckOptions};
 
@@ -35,7 +35,7 @@ pub(super) fn check_sequential(
         let subkeys = subkeys(&operation.result).ok_or_else(|| UnsuitableOperation {
             index: operation.invoke_index,
             expected: "read with a list of subkeys, null for those that were not found",
-            got: brief(&operation.result),
+            got: format_truncated(&operation.result),
         })?;
         let found = subkeys.iter().filter(|it| !it.is_null()).count();
         counts[if found == 0 {
@@ -59,7 +59,7 @@ pub(super) fn check_sequential(
                 vec![
                     format!(
                         "A found {}, which is write number {later} of its client.",
-                        brief(seen)
+                        format_truncated(seen)
                     ),
                     format!(
                         "After that it looked for write number {earlier}, and did not find it."
@@ -72,15 +72,15 @@ pub(super) fn check_sequential(
         }
     }
     let measurements = vec![
-        measured("reads of nothing", counts[0]),
-        measured("reads of some", counts[1]),
-        measured("reads of all", counts[2]),
+        measurement("reads of nothing", counts[0]),
+        measurement("reads of some", counts[1]),
+        measurement("reads of all", counts[2]),
     ];
-    let summary = format!("{} in order", counted(counts[1] + counts[2], "read"));
+    let summary = format!("{} in order", format_count(counts[1] + counts[2], "read"));
     let valid = VerdictBasis::new(counts[1] + counts[2], summary, "no read found a write")
-        .without(counts[0], "read", "that found nothing")
+        .with_unchecked(counts[0], "read", "that found nothing")
         .without_others(operations, &["read", "write"]);
-    Ok(findings.check("sequential", spent, valid, measurements))
+    Ok(findings.into_check("sequential", spent, valid, measurements))
 }
 
 fn subkeys(value: &Value) -> Option<&[Value]> {
@@ -112,7 +112,7 @@ pub(super) fn check_comments(
             match operation.f.as_str() {
                 "write" | "insert" if operation.outcome != Outcome::Fail => {
                     writers.insert(&operation.invoked, position);
-                    ended.extend(acknowledged(operation).map(|it| (it, position)));
+                    ended.extend(acknowledged_at(operation).map(|it| (it, position)));
                 }
                 "write" | "insert" => {}
                 "read" if operation.outcome != Outcome::Ok => {}
@@ -121,7 +121,7 @@ pub(super) fn check_comments(
                     return Err(UnsuitableOperation {
                         index: operation.invoke_index,
                         expected: "write or insert with a value, or read with a list of values",
-                        got: format!("{} -> {}", operation.f, brief(&operation.result)),
+                        got: format!("{} -> {}", operation.f, format_truncated(&operation.result)),
                     });
                 }
             }
@@ -146,7 +146,8 @@ pub(super) fn check_comments(
             let expected = &ended[..ended.partition_point(|&(completed, _)| completed < began)];
             found.sort_unstable();
             found.dedup();
-            let before = |it: &&usize| acknowledged(&operations[**it]).is_some_and(|it| it < began);
+            let before =
+                |it: &&usize| acknowledged_at(&operations[**it]).is_some_and(|it| it < began);
             if found.iter().filter(before).count() == expected.len() {
                 continue;
             }
@@ -154,18 +155,25 @@ pub(super) fn check_comments(
             let Some(&(_, missing)) = missing else { continue };
             findings.add("causal-reverse", key, &[missing, last, position], || {
                 vec![
-                    format!("A wrote {} and ended.", brief(&operations[missing].invoked)),
-                    format!("Then B began, and wrote {}.", brief(&operations[last].invoked)),
+                    format!(
+                        "A wrote {} and ended.",
+                        format_truncated(&operations[missing].invoked)
+                    ),
+                    format!(
+                        "Then B began, and wrote {}.",
+                        format_truncated(&operations[last].invoked)
+                    ),
                     "C saw what B wrote and not what A wrote.".to_owned(),
                 ]
             });
         }
     }
-    let summary = format!("{} in order", counted(compared, "read"));
+    let summary = format!("{} in order", format_count(compared, "read"));
     let valid = VerdictBasis::new(compared, summary, "no read found a write")
-        .without(reads - compared, "read", "that found no write")
+        .with_unchecked(reads - compared, "read", "that found no write")
         .without_unread_keys(operations);
-    let mut check = findings.check("comments", spent, valid, vec![measured("reads", reads)]);
+    let mut check =
+        findings.into_check("comments", spent, valid, vec![measurement("reads", reads)]);
     if !check.anomalies.is_empty() {
         check.broken.push("strict-serializable".to_owned());
     }
@@ -176,27 +184,28 @@ pub(super) fn check_comments(
 mod tests {
     use super::*;
     use crate::Verdict;
-    use crate::script::{assert_proves_nothing, judged, kinds, words};
+    use crate::script::{anomaly_kinds, assert_proves_nothing, check_script, explanations};
 
     #[test]
     fn a_later_subkey_without_an_earlier_one() {
-        let verdict = |list: &str| judged(check_sequential, &format!("0 read -> {list}")).verdict;
+        let verdict =
+            |list: &str| check_script(check_sequential, &format!("0 read -> {list}")).verdict;
         assert_proves_nothing(check_sequential, "0 read -> [null,null] ; 0 read -> []");
         for legal in ["[null,\"x_0\"]", "[\"x_1\",\"x_0\"]"] {
             assert_eq!(verdict(legal), Verdict::Valid, "{legal}");
         }
         assert_eq!(verdict("[\"x_1\",null]"), Verdict::Invalid);
-        let check = judged(check_sequential, r#"0 read -> [7,[null,"x_1",null]]"#);
-        assert_eq!(kinds(&check), ["trailing-nil"]);
-        assert!(words(&check).contains("write number 2"), "{}", words(&check));
-        assert!(words(&check).contains("write number 1"), "{}", words(&check));
+        let check = check_script(check_sequential, r#"0 read -> [7,[null,"x_1",null]]"#);
+        assert_eq!(anomaly_kinds(&check), ["trailing-nil"]);
+        assert!(explanations(&check).contains("write number 2"), "{}", explanations(&check));
+        assert!(explanations(&check).contains("write number 1"), "{}", explanations(&check));
     }
 
     #[test]
     fn a_later_write_without_an_earlier_one() {
-        let of = |text: &str| judged(check_comments, text);
+        let of = |text: &str| check_script(check_comments, text);
         let check = of("0 write 1 ; 1 write 2 ; 2 read -> [2]");
-        assert_eq!(kinds(&check), ["causal-reverse"]);
+        assert_eq!(anomaly_kinds(&check), ["causal-reverse"]);
         assert_eq!(check.broken, ["strict-serializable"]);
         for legal in [
             "0 write 1 ; 1 write 2 ; 2 read -> [1]",
@@ -210,7 +219,7 @@ mod tests {
         }
         // Writes that are concurrent with the last one do not make up for missing ones.
         assert_eq!(
-            kinds(&of("0 write 1 ; 3 write 9 ... ; 1 write 2 ; 3 ok ; 2 read -> [2,9]")),
+            anomaly_kinds(&of("0 write 1 ; 3 write 9 ... ; 1 write 2 ; 3 ok ; 2 read -> [2,9]")),
             ["causal-reverse"]
         );
     }

@@ -10,12 +10,12 @@
 
 use history::{Operation, Value};
 
-use super::linearizable::{Meter, decide, describe_operation, minimise, partition};
+use super::linearizable::{Meter, decide, describe_operation, minimise, partition_by_key};
 use super::{
     Anomaly, Budget, Check, CheckOptions, CounterexampleOperation, Measurement, PartitionCounts,
     Verdict,
 };
-use crate::findings::unanswered;
+use crate::findings::describe_unanswered;
 use crate::model::{Decision, Entry, Model, ObjectModel, UnsuitableOperation};
 use crate::order::{has_times, needs_times};
 
@@ -41,10 +41,13 @@ pub(crate) fn check_staleness<M: ObjectModel>(
     let initial = options.initial.clone().unwrap_or_else(M::usual_initial);
     let mut partitions = PartitionCounts::default();
     let (mut reason, mut anomalies, mut worst) = (None, Vec::new(), 0);
-    for (key, operations) in partition(operations) {
+    for (key, operations) in partition_by_key(operations) {
         let (model, entries) = M::encode(&operations, &initial)?;
         let mut meter = Meter::new(budget);
-        match meter.ask(0).and_then(|()| staleness(&model, &operations, &entries, &mut meter)) {
+        match meter
+            .check_budget(0)
+            .and_then(|()| staleness(&model, &operations, &entries, &mut meter))
+        {
             Ok(Staleness::AtMost(time)) => {
                 partitions.valid += 1;
                 worst = worst.max(time);
@@ -79,7 +82,7 @@ pub(crate) fn check_staleness<M: ObjectModel>(
             Verdict::Invalid,
             format!(
                 "stale reads do not explain {}",
-                history::plural::counted(invalid as u64, "key")
+                history::plural::format_count(invalid as u64, "key")
             ),
         ),
         PartitionCounts { unknown, .. } if unknown > 0 => {
@@ -88,9 +91,10 @@ pub(crate) fn check_staleness<M: ObjectModel>(
         _ if !operations.is_empty() && !has_times(operations) => {
             return Ok(needs_times(name, "how stale the reads are"));
         }
-        _ => {
-            (Verdict::Valid, format!("every read is {}{}", at_most(worst), unanswered(operations)))
-        }
+        _ => (
+            Verdict::Valid,
+            format!("every read is {}{}", at_most(worst), describe_unanswered(operations)),
+        ),
     };
     let value = Value::from(worst as f64 / 1e6);
     Ok(Check {
@@ -153,7 +157,7 @@ pub(super) fn staleness<M: Model>(
                 entry
             })
             .collect();
-        meter.ask(shifted.len() * size_of::<Entry<M::Op>>())?;
+        meter.check_budget(shifted.len() * size_of::<Entry<M::Op>>())?;
         decide(model, &shifted, meter).map(|decision| decision != Decision::Impossible)
     };
     if holds(0)? {

@@ -1,10 +1,10 @@
 //! Tests all checkers of the table with synthetic histories, whose verdicts are known.
 
 use history::{Operation, Outcome, Value};
-use synthetic::{SYNTHETIC, SyntheticModel, SyntheticOptions, generate, synthetic};
+use synthetic::{SYNTHETIC, SyntheticModel, SyntheticOptions, find_synthetic_model, generate};
 
 use super::linearizable::Unlimited;
-use super::script::{judged, kinds, options, words};
+use super::script::{anomaly_kinds, check_script, explanations, options};
 use super::{
     CHECKERS, Check, CheckOptions, Verdict, check_filtered, checker, doubt_vacuous, final_anomalies,
 };
@@ -29,7 +29,7 @@ fn generated_histories_are_valid(seeds: u64) {
                 Verdict::Invalid,
                 "{} {seed}: {}",
                 model.model,
-                words(&check)
+                explanations(&check)
             );
         }
     }
@@ -62,11 +62,11 @@ fn planted_violations_are_found() {
                 // Anomaly checkers must name the planted violation.
                 if !check.anomalies.is_empty() && model.property != "strict-serializable" {
                     assert!(
-                        kinds(&check).contains(&violation.name),
+                        anomaly_kinds(&check).contains(&violation.name),
                         "{} {}: {:?}",
                         model.model,
                         violation.name,
-                        kinds(&check)
+                        anomaly_kinds(&check)
                     );
                 }
             }
@@ -78,14 +78,14 @@ fn planted_violations_are_found() {
 /// Lost elements of a set have their own property, besides linearizability.
 #[test]
 fn a_lost_element_is_found_by_set_full() {
-    let model = synthetic("set-full").unwrap();
+    let model = find_synthetic_model("set-full").unwrap();
     let mut found = 0;
     for seed in 0..40 {
         let lost =
             generate(model, model.violation("lost-element"), &SyntheticOptions::varied(seed));
         if let Some((history, _)) = lost {
             let check = judge(model, "set-full", &history).unwrap();
-            assert_eq!(kinds(&check), ["lost-element"], "{seed}");
+            assert_eq!(anomaly_kinds(&check), ["lost-element"], "{seed}");
             found += 1;
         }
         let (history, _) = generate(model, None, &SyntheticOptions::varied(seed)).unwrap();
@@ -96,11 +96,11 @@ fn a_lost_element_is_found_by_set_full() {
 
 #[test]
 fn balances_are_explained_by_transfers() {
-    let model = synthetic("bank").unwrap();
+    let model = find_synthetic_model("bank").unwrap();
     for seed in 0..40 {
         let (history, _) = generate(model, None, &SyntheticOptions::varied(seed)).unwrap();
         let check = judge(model, "bank-balances", &history).unwrap();
-        assert_ne!(check.verdict, Verdict::Invalid, "{seed}: {}", words(&check));
+        assert_ne!(check.verdict, Verdict::Invalid, "{seed}: {}", explanations(&check));
     }
 }
 
@@ -176,7 +176,7 @@ fn no_checker_says_valid_without_a_comparison() {
         ("list-append", "serializable", r#"0 txn [["append",1,1]]"#),
         ("availability", "availability", ""),
     ] {
-        let check = judged(checker(model, Some(property)).unwrap().check, text);
+        let check = check_script(checker(model, Some(property)).unwrap().check, text);
         assert!(check.verdict == Verdict::Unknown && check.reason.is_some(), "{text}: {check:?}");
     }
     for info in CHECKERS {
@@ -188,8 +188,9 @@ fn no_checker_says_valid_without_a_comparison() {
 
 #[test]
 fn a_summary_says_what_was_left_out() {
-    let summary =
-        |model, property, text| judged(checker(model, Some(property)).unwrap().check, text).summary;
+    let summary = |model, property, text| {
+        check_script(checker(model, Some(property)).unwrap().check, text).summary
+    };
     assert_eq!(
         summary("register", "linearizable", "0 write 1 ; 1 write 2 ! ; 2 read ? ; 0 read -> 1"),
         "4 operations on 1 key fit in a legal order; of 4 operations 1 failed and 1 has an unknown \

@@ -6,11 +6,13 @@
 //! crashed `drain` for all. An element may be enqueued more than once; its k-th removal requires k
 //! insertions.
 
-use history::plural::counted;
+use history::plural::format_count;
 use history::{Operation, Outcome, Value};
 use rustc_hash::FxHashMap;
 
-use super::findings::{Findings, Spending, VerdictBasis, brief, measured, some_of};
+use super::findings::{
+    Findings, Spending, VerdictBasis, format_at_most, format_truncated, measurement,
+};
 use super::order::{Moment, by_key, moments};
 use crate::model::UnsuitableOperation;
 use crate::{Budget, Check, CheckOptions};
@@ -98,22 +100,22 @@ fn judge(
         }
     }
     let measurements = vec![
-        measured("attempted", tally.attempted),
-        measured("acknowledged", tally.acknowledged),
-        measured("came out", tally.out),
-        measured("lost", tally.lost),
-        measured("perhaps taken by crashed dequeues", tally.perhaps_taken),
-        measured("duplicated", tally.duplicated),
-        measured("recovered", tally.recovered),
+        measurement("attempted", tally.attempted),
+        measurement("acknowledged", tally.acknowledged),
+        measurement("came out", tally.out),
+        measurement("lost", tally.lost),
+        measurement("perhaps taken by crashed dequeues", tally.perhaps_taken),
+        measurement("duplicated", tally.duplicated),
+        measurement("recovered", tally.recovered),
     ];
     let lost = if tally.perhaps_taken == 0 { "none is lost" } else { "none is known to be lost" };
-    let summary = format!("{} came out, {lost}", counted(tally.out, "element"));
-    let valid = VerdictBasis::new(tally.out, summary, "no element came out").without(
+    let summary = format!("{} came out, {lost}", format_count(tally.out, "element"));
+    let valid = VerdictBasis::new(tally.out, summary, "no element came out").with_unchecked(
         tally.perhaps_taken,
         "element",
         "that dequeues of unknown outcome may have taken",
     );
-    Ok(findings.check(name, spent, valid, measurements))
+    Ok(findings.into_check(name, spent, valid, measurements))
 }
 
 /// The elements that an acknowledged operation removed.
@@ -131,8 +133,8 @@ fn taken(operation: &Operation) -> Result<&[Value], UnsuitableOperation> {
             got: format!(
                 "{} {} -> {}",
                 operation.f,
-                brief(&operation.invoked),
-                brief(&operation.result)
+                format_truncated(&operation.invoked),
+                format_truncated(&operation.result)
             ),
         }),
     }
@@ -204,7 +206,7 @@ impl<'a> Queue<'a, '_> {
     fn take(&mut self, value: &'a Value, position: usize) {
         self.tally.out += 1;
         let element = self.elements.entry(value).or_default();
-        let name = brief(value);
+        let name = format_truncated(value);
         if element.asked == 0 {
             match element.failed {
                 Some(failed) => {
@@ -255,10 +257,11 @@ impl<'a> Queue<'a, '_> {
             let enqueue = self.elements[value].last_enqueue;
             let once = enqueue.filter(|_| self.elements[value].asked == 1);
             positions.splice(0..0, once);
-            let came_out = format!("{} came out {}", brief(value), counted(times, "time"));
+            let came_out =
+                format!("{} came out {}", format_truncated(value), format_count(times, "time"));
             self.findings.add("duplicate-element", self.key, &positions, || match once {
                 Some(_) => vec![
-                    format!("A put in {}, once, and nobody else did.", brief(value)),
+                    format!("A put in {}, once, and nobody else did.", format_truncated(value)),
                     format!("But {came_out}: B took it, and so did C."),
                     "An element that is enqueued once may be dequeued only once.".to_owned(),
                 ],
@@ -302,10 +305,10 @@ impl<'a> Queue<'a, '_> {
             for (value, position, _) in missing {
                 self.findings.add("lost-element", self.key, &[position], || {
                     vec![
-                        format!("A put in {} and was acknowledged.", brief(value)),
+                        format!("A put in {} and was acknowledged.", format_truncated(value)),
                         format!(
                             "None of the {} took it out, and none is of unknown outcome.",
-                            counted(dequeues as u64, "dequeue")
+                            format_count(dequeues as u64, "dequeue")
                         ),
                         end.to_owned(),
                     ]
@@ -321,11 +324,11 @@ impl<'a> Queue<'a, '_> {
                 format!(
                     "{} acknowledged and never came out: {}.",
                     if count == 1 { "1 element was".to_owned() } else { format!("{count} elements were") },
-                    some_of(names.into_iter(), NAMED_MAX)
+                    format_at_most(names.into_iter(), NAMED_MAX)
                 ),
                 format!(
                     "The {} of unknown outcome may have taken {explained} of them; at least {} lost.",
-                    counted(takers, "dequeue"),
+                    format_count(takers, "dequeue"),
                     if count - explained == 1 { "1 is".to_owned() } else { format!("{} are", count - explained) },
                 ),
             ]
@@ -337,19 +340,21 @@ impl<'a> Queue<'a, '_> {
 mod tests {
     use super::*;
     use crate::Verdict;
-    use crate::script::{assert_proves_nothing, judged, kinds, number, words};
+    use crate::script::{
+        anomaly_kinds, assert_proves_nothing, check_script, explanations, measurement_value,
+    };
 
     #[track_caller]
     fn valid(text: &str) {
-        let check = judged(check_exactly_once, text);
-        assert_eq!(check.verdict, Verdict::Valid, "{text}: {}", words(&check));
+        let check = check_script(check_exactly_once, text);
+        assert_eq!(check.verdict, Verdict::Valid, "{text}: {}", explanations(&check));
     }
 
     #[track_caller]
     fn invalid(text: &str, kind: &str) {
-        let check = judged(check, text);
+        let check = check_script(check, text);
         assert_eq!(check.verdict, Verdict::Invalid, "{text}");
-        assert_eq!(kinds(&check), [kind], "{text}: {}", words(&check));
+        assert_eq!(anomaly_kinds(&check), [kind], "{text}: {}", explanations(&check));
     }
 
     #[test]
@@ -361,7 +366,8 @@ mod tests {
 
     #[test]
     fn a_queue_that_was_not_drained_is_told() {
-        let told = |text: &str| words(&judged(check, text)).contains("may still be there");
+        let told =
+            |text: &str| explanations(&check_script(check, text)).contains("may still be there");
         assert!(told("0 enqueue 1 ; 0 enqueue 2 ; 1 dequeue -> 2"));
         assert!(!told("0 enqueue 1 ; 0 enqueue 2 ; 1 dequeue -> 2 ; 1 dequeue -> null"));
     }
@@ -379,9 +385,9 @@ mod tests {
     #[test]
     fn an_enqueue_of_unknown_outcome_may_come_out_or_not() {
         valid("0 enqueue 1 ? ; 1 enqueue 2 ; 1 drain -> [2]");
-        let check = judged(check, "0 enqueue 1 ? ; 1 dequeue -> 1");
+        let check = check_script(check, "0 enqueue 1 ? ; 1 dequeue -> 1");
         assert_eq!(check.verdict, Verdict::Valid);
-        assert_eq!(number(&check, "recovered"), 1.into());
+        assert_eq!(measurement_value(&check, "recovered"), 1.into());
     }
 
     #[test]
@@ -396,19 +402,20 @@ mod tests {
     #[test]
     fn duplicates_are_counted_or_forbidden() {
         let twice = "0 enqueue 1 ; 1 dequeue -> 1 ; 2 dequeue -> 1";
-        let at_least_once = judged(check, twice);
+        let at_least_once = check_script(check, twice);
         assert_eq!(at_least_once.verdict, Verdict::Valid);
-        assert_eq!(number(&at_least_once, "duplicated"), 1.into());
-        let exactly_once = judged(check_exactly_once, twice);
-        assert_eq!(kinds(&exactly_once), ["duplicate-element"]);
+        assert_eq!(measurement_value(&at_least_once, "duplicated"), 1.into());
+        let exactly_once = check_script(check_exactly_once, twice);
+        assert_eq!(anomaly_kinds(&exactly_once), ["duplicate-element"]);
         valid("0 enqueue 1 ; 0 enqueue 1 ; 1 dequeue -> 1 ; 2 dequeue -> 1");
         valid("0 enqueue 1 ; 0 enqueue 1 ? ; 1 dequeue -> 1 ; 2 dequeue -> 1");
     }
 
     #[test]
     fn a_duplicate_is_told_with_what_was_put_in() {
-        let check = judged(check_exactly_once, "0 enqueue 1 ; 1 dequeue -> 1 ; 2 dequeue -> 1");
-        let told = words(&check);
+        let check =
+            check_script(check_exactly_once, "0 enqueue 1 ; 1 dequeue -> 1 ; 2 dequeue -> 1");
+        let told = explanations(&check);
         for expected in [
             "A: enqueue 1",
             "A put in 1, once, and nobody else did.",
@@ -425,7 +432,7 @@ mod tests {
 
     #[test]
     fn how_many_are_lost_is_told() {
-        let check = judged(check, "0 enqueue 1 ; 0 enqueue 2 ; 1 dequeue ? ; 2 drain -> []");
+        let check = check_script(check, "0 enqueue 1 ; 0 enqueue 2 ; 1 dequeue ? ; 2 drain -> []");
         expect_test::expect![[r#"
             lost-element
               A: enqueue 1
@@ -433,6 +440,6 @@ mod tests {
               2 elements were acknowledged and never came out: 1, 2.
               The 1 dequeue of unknown outcome may have taken 1 of them; at least 1 is lost.
         "#]]
-        .assert_eq(&words(&check));
+        .assert_eq(&explanations(&check));
     }
 }

@@ -3,11 +3,11 @@
 //! This is Jepsen's `checker/unique-ids`. An operation with an unknown outcome may have used up an
 //! id that no client saw, so only acknowledged operations count, and the check is exact.
 
-use history::plural::counted;
+use history::plural::format_count;
 use history::{Operation, Outcome, Value};
 use rustc_hash::FxHashMap;
 
-use super::findings::{Findings, Spending, VerdictBasis, brief, measured};
+use super::findings::{Findings, Spending, VerdictBasis, format_truncated, measurement};
 use super::order::by_key;
 use crate::model::UnsuitableOperation;
 use crate::{Budget, Check, CheckOptions};
@@ -22,7 +22,7 @@ pub(super) fn check(
         return Err(UnsuitableOperation {
             index: other.invoke_index,
             expected: "generate",
-            got: format!("{} {}", other.f, brief(&other.invoked)),
+            got: format!("{} {}", other.f, format_truncated(&other.invoked)),
         });
     }
     let mut findings = Findings::new(operations);
@@ -48,44 +48,46 @@ pub(super) fn check(
             let owner = *owners.entry(id).or_insert(position);
             if owner != position {
                 findings.add("duplicate-id", key, &[owner, position], || {
-                    vec![format!("A and B were both given {}.", brief(id))]
+                    vec![format!("A and B were both given {}.", format_truncated(id))]
                 });
             }
         }
     }
     let duplicated = findings.count("duplicate-id");
     let mut measurements = vec![
-        measured("attempted", operations.len() as u64),
-        measured("acknowledged", acknowledged),
-        measured("duplicates", duplicated),
+        measurement("attempted", operations.len() as u64),
+        measurement("acknowledged", acknowledged),
+        measurement("duplicates", duplicated),
     ];
     if let Some((low, high)) = range {
-        measurements.push(measured("lowest", low.clone()));
-        measurements.push(measured("highest", high.clone()));
+        measurements.push(measurement("lowest", low.clone()));
+        measurements.push(measurement("highest", high.clone()));
     }
-    let summary = format!("{}, each given once", counted(acknowledged, "id"));
+    let summary = format!("{}, each given once", format_count(acknowledged, "id"));
     let valid = VerdictBasis::new(compared, summary, "fewer than two ids were given on each key");
-    Ok(findings.check("unique-ids", spent, valid, measurements))
+    Ok(findings.into_check("unique-ids", spent, valid, measurements))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::Verdict;
-    use crate::script::{judged, kinds, number};
+    use crate::script::{anomaly_kinds, check_script, measurement_value};
 
     #[test]
     fn an_id_that_is_given_twice() {
-        let check =
-            judged(check, "0 generate -> 1 ; 1 generate -> 2 ; 0 generate -> 1 ; 1 generate -> 1");
-        assert_eq!(kinds(&check), ["duplicate-id"]);
-        assert_eq!(number(&check, "duplicates"), 2.into());
-        assert_eq!(number(&check, "highest"), 2.into());
+        let check = check_script(
+            check,
+            "0 generate -> 1 ; 1 generate -> 2 ; 0 generate -> 1 ; 1 generate -> 1",
+        );
+        assert_eq!(anomaly_kinds(&check), ["duplicate-id"]);
+        assert_eq!(measurement_value(&check, "duplicates"), 2.into());
+        assert_eq!(measurement_value(&check, "highest"), 2.into());
     }
 
     #[test]
     fn ids_that_nobody_was_given_do_not_count() {
-        let check = judged(
+        let check = check_script(
             check,
             "0 generate -> 1 ; 1 generate -> 1 ? ; 2 generate -> 1 ! ; 0 generate -> 2",
         );
@@ -95,13 +97,17 @@ mod tests {
     #[test]
     fn each_key_has_its_own_ids() {
         assert_eq!(
-            judged(check, "0 @a generate -> 1 ; 0 @b generate -> 1 ; 0 @b generate -> 2").verdict,
+            check_script(check, "0 @a generate -> 1 ; 0 @b generate -> 1 ; 0 @b generate -> 2")
+                .verdict,
             Verdict::Valid
         );
     }
 
     #[test]
     fn the_text_1_is_not_the_number_1() {
-        assert_eq!(judged(check, "0 generate -> 1 ; 0 generate -> \"1\"").verdict, Verdict::Valid);
+        assert_eq!(
+            check_script(check, "0 generate -> 1 ; 0 generate -> \"1\"").verdict,
+            Verdict::Valid
+        );
     }
 }

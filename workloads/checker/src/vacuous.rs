@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use history::effect::{Dependence, Effect, familiar};
-use history::plural::counted;
+use history::effect::{Dependence, Effect, well_known_effect};
+use history::plural::format_count;
 use history::{Operation, Outcome};
 use rustc_hash::FxHashSet;
 
@@ -50,7 +50,10 @@ pub(crate) fn is_observation(operation: &Operation) -> bool {
 
 /// Whether it only changes its object, and all models allow it at any time.
 fn is_change(operation: &Operation) -> bool {
-    matches!(familiar(&operation.f), Some((Effect::Write | Effect::Removal, Dependence::None)))
+    matches!(
+        well_known_effect(&operation.f),
+        Some((Effect::Write | Effect::Removal, Dependence::None))
+    )
 }
 
 /// Turns a valid verdict into an unknown one if no operation succeeded that could have contradicted
@@ -124,7 +127,7 @@ fn outcomes(operations: &[Operation]) -> String {
     for error in operations.iter().filter_map(|operation| operation.error.as_deref()) {
         *errors.entry(error).or_default() += 1;
     }
-    let all = counted(operations.len() as u64, "operation");
+    let all = format_count(operations.len() as u64, "operation");
     let text = format!("{all}: {failed} failed, {unknown} with unknown outcome");
     match errors.into_iter().max_by_key(|&(_, count)| count) {
         Some((error, count)) => format!("{text}; most frequent error: {error} ({count})"),
@@ -162,7 +165,7 @@ mod tests {
     #[test]
     fn the_result_of_a_change_is_evidence() {
         let mut check = Check::new("linearizable", Verdict::Valid, String::new());
-        let note = doubt_vacuous(&mut check, &crate::script::script("0 add 1 -> [1,true]"));
+        let note = doubt_vacuous(&mut check, &crate::script::parse_script("0 add 1 -> [1,true]"));
         assert!(check.verdict == Verdict::Valid && note.is_some());
     }
 

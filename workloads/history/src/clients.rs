@@ -6,7 +6,7 @@ use smol_str::SmolStr;
 use super::{EventKind, Float, Process, Value};
 
 /// The number of a client. Tables with empty cells have fractions such as 3.0 for numbers.
-pub(super) fn number(process: &Value) -> Option<u64> {
+pub(super) fn client_number(process: &Value) -> Option<u64> {
     match process {
         Value::Float(Float(number)) if number.fract() == 0.0 && (0.0..1e15).contains(number) => {
             Some(*number as u64)
@@ -36,7 +36,7 @@ pub(super) struct Clients {
 
 impl Clients {
     /// The process of a client with a number.
-    pub(super) fn numbered(&mut self, number: u64) -> Process {
+    pub(super) fn numbered_process(&mut self, number: u64) -> Process {
         if self.taken.is_empty() {
             self.free = self.free.max(number.saturating_add(1));
             return Process::Client(number);
@@ -55,7 +55,7 @@ impl Clients {
 
     /// The source of an event with this name. Faults may have names of their own, but only clients
     /// invoke operations or learn their outcome. A keyword has its colon.
-    pub(super) fn source(&mut self, full: &str, kind: EventKind, f: &str) -> Process {
+    pub(super) fn named_process(&mut self, full: &str, kind: EventKind, f: &str) -> Process {
         let name = full.strip_prefix(':').unwrap_or(full);
         let is_fault = kind == EventKind::Info && f != "txn" && name.parse::<u64>().is_err();
         if !is_fault || self.named.contains_key(name) {
@@ -76,7 +76,7 @@ impl Clients {
             return Process::Nemesis;
         }
         if let Ok(number) = name.parse() {
-            return self.numbered(number);
+            return self.numbered_process(number);
         }
         if let Some(&number) = self.named.get(name) {
             return Process::Client(number);
@@ -124,14 +124,14 @@ mod tests {
     #[test]
     fn no_two_clients_share_a_number() {
         let mut clients = Clients::default();
-        assert_eq!(clients.numbered(3), Process::Client(3));
+        assert_eq!(clients.numbered_process(3), Process::Client(3));
         assert_eq!(clients.named("reader"), Process::Client(4));
         assert_eq!(clients.named("writer"), Process::Client(5));
-        assert_eq!(clients.numbered(4), Process::Client(6));
-        assert_eq!(clients.numbered(3), Process::Client(3));
+        assert_eq!(clients.numbered_process(4), Process::Client(6));
+        assert_eq!(clients.numbered_process(3), Process::Client(3));
         assert_eq!(clients.named("reader"), Process::Client(4));
-        assert_eq!(clients.numbered(4), Process::Client(6));
-        assert_eq!(clients.numbered(6), Process::Client(7));
+        assert_eq!(clients.numbered_process(4), Process::Client(6));
+        assert_eq!(clients.numbered_process(6), Process::Client(7));
         assert_eq!(clients.named("nemesis"), Process::Nemesis);
         assert_eq!(clients.named("3"), Process::Client(3));
         let note = "clients with names are shown as numbers: reader is 4, writer is 5";
@@ -141,7 +141,7 @@ mod tests {
     #[test]
     fn the_greatest_number_is_no_reason_to_panic() {
         let mut clients = Clients::default();
-        clients.numbered(u64::MAX);
+        clients.numbered_process(u64::MAX);
         assert_ne!(clients.named("a"), clients.named("b"));
     }
 }

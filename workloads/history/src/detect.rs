@@ -3,7 +3,7 @@
 use std::io::{BufRead, Cursor, Read};
 
 use super::reader::Format;
-use super::source::{ReadError, quoted};
+use super::source::{ReadError, quoted_excerpt};
 use super::text::is_event;
 use super::unpack::{Source, with_newlines};
 use super::{etcd, table};
@@ -135,12 +135,12 @@ pub(super) fn detect(
             return Ok(beginning.table(next.start, delimiter));
         }
     }
-    match (table::delimiter(line), given) {
+    match (table::detect_delimiter(line), given) {
         (Some((delimiter, _)), _) => Ok(beginning.table(start, delimiter)),
         (None, Some(format)) => Ok((Layout::Of(format), beginning.again())),
         (None, None) => Err(ReadError::UnknownFormat {
             line: number,
-            got: format!("`{}`", quoted(line.as_bytes())),
+            got: format!("`{}`", quoted_excerpt(line.as_bytes())),
             hint: "docs/reference/histories.md shows the formats; --format names one",
         }),
     }
@@ -150,7 +150,7 @@ pub(super) fn detect(
 /// or an event of a log is none.
 fn known_header(line: &str) -> Option<u8> {
     let is_other = line.starts_with(['#', '/']) || line.starts_with("; ") || is_event(line);
-    let (delimiter, known) = table::delimiter(line.lines().next()?).filter(|_| !is_other)?;
+    let (delimiter, known) = table::detect_delimiter(line.lines().next()?).filter(|_| !is_other)?;
     (known >= 3).then_some(delimiter)
 }
 

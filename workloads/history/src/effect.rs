@@ -49,7 +49,7 @@ const FAMILIAR: &[(Effect, Dependence, &[&str])] = &[
 ];
 
 /// The effect and the dependence of a function with a well-known name.
-pub fn familiar(f: &str) -> Option<(Effect, Dependence)> {
+pub fn well_known_effect(f: &str) -> Option<(Effect, Dependence)> {
     let row = FAMILIAR.iter().find(|(.., names)| names.contains(&f));
     row.map(|&(effect, dependence, _)| (effect, dependence))
 }
@@ -72,7 +72,7 @@ impl Effects {
 
     /// The effect of a function; none if it is unfamiliar and not declared.
     pub fn of_function(&self, f: &str) -> Option<Effect> {
-        self.declared.get(f).copied().or_else(|| Some(familiar(f)?.0))
+        self.declared.get(f).copied().or_else(|| Some(well_known_effect(f)?.0))
     }
 
     /// The effect of one operation. A `txn` is a read if all its steps are.
@@ -98,7 +98,7 @@ impl Effects {
     /// Whether a load must keep all operations of a function, because they use up what other operations
     /// leave, or move a client's position.
     pub fn is_indispensable(&self, f: &str) -> bool {
-        let depends = familiar(f).map(|(_, dependence)| dependence != Dependence::None);
+        let depends = well_known_effect(f).map(|(_, dependence)| dependence != Dependence::None);
         match self.of_function(f) {
             Some(Effect::Removal) => depends.unwrap_or(true),
             Some(Effect::Read) => continues_session(f),
@@ -109,7 +109,7 @@ impl Effects {
 
 /// Whether a function continues earlier operations of its own client.
 pub fn continues_session(f: &str) -> bool {
-    familiar(f).is_some_and(|(_, dependence)| dependence == Dependence::Session)
+    well_known_effect(f).is_some_and(|(_, dependence)| dependence == Dependence::Session)
 }
 
 #[cfg(test)]

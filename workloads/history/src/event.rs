@@ -21,7 +21,7 @@ pub enum EventKind {
 
 impl EventKind {
     /// The type with this name, in any spelling: `invoke`, `:invoke`, `Invoke`.
-    pub(crate) fn named(name: &str) -> Option<EventKind> {
+    pub(crate) fn from_name(name: &str) -> Option<EventKind> {
         const NAMES: &[(&str, EventKind)] = &[
             ("invoke", EventKind::Invoke),
             ("ok", EventKind::Ok),

@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde::de::{Deserializer, MapAccess, Visitor};
 use smol_str::SmolStr;
 
-use super::clients::number;
+use super::clients::client_number;
 use super::names::Names;
 use super::times::Times;
 use super::unread::{self, Known, Unread};
@@ -84,7 +84,7 @@ pub(super) fn parse_line(
     let Object(fields) = serde_json::from_slice(&with_exact_numbers(line)).map_err(Unfit::Json)?;
     let mut known: [Option<Value>; FIELDS.len()] = Default::default();
     let mut others = Vec::new();
-    for (name, value) in names.choose(fields) {
+    for (name, value) in names.rename_fields(fields) {
         let Some(position) = FIELDS.iter().position(|field| *field == name.as_str()) else {
             others.push((name, value));
             continue;
@@ -98,11 +98,14 @@ pub(super) fn parse_line(
     let scheduled = scheduled.and_then(|time| time.as_u64());
     let missing = |name| {
         let names = others.iter().map(|(name, value)| (name.as_str(), value));
-        Unfit::Field(name, format!("missing field `{name}`{}", unread::hint(name, names)))
+        Unfit::Field(
+            name,
+            format!("missing field `{name}`{}", unread::missing_field_hint(name, names)),
+        )
     };
     let process = who(&process.ok_or_else(|| missing("process"))?)?;
     let kind = kind.ok_or_else(|| missing("type"))?;
-    let kind = kind.as_str().and_then(EventKind::named).ok_or_else(|| {
+    let kind = kind.as_str().and_then(EventKind::from_name).ok_or_else(|| {
         let got = format!("the type {kind}, which must be `invoke`, `ok`, `fail` or `info`");
         Unfit::Field("type", got)
     })?;
@@ -173,7 +176,7 @@ fn index(value: &Value) -> Result<Option<i64>, Unfit> {
         Value::Int(index) => Ok(Some(*index)),
         Value::Float(Float(index)) if *index < 0.0 => Ok(None),
         Value::Text(text) if text.parse::<i64>().is_ok() => Ok(text.parse().ok()),
-        other => match number(other).and_then(|index| i64::try_from(index).ok()) {
+        other => match client_number(other).and_then(|index| i64::try_from(index).ok()) {
             Some(index) => Ok(Some(index)),
             None => Err(Unfit::Field("index", format!("the index {other}"))),
         },
@@ -181,7 +184,7 @@ fn index(value: &Value) -> Result<Option<i64>, Unfit> {
 }
 
 fn who(value: &Value) -> Result<Who, Unfit> {
-    match (number(value), value) {
+    match (client_number(value), value) {
         (Some(number), _) => Ok(Who::Number(number)),
         (None, Value::Text(name)) => Ok(Who::Name(name.clone())),
         (None, other) => Err(Unfit::Field(

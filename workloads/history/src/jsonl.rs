@@ -165,8 +165,8 @@ fn event(line: Line, position: u64, clients: &mut Clients) -> Event {
         time: line.time.unwrap_or(0),
         scheduled: line.scheduled,
         process: match line.process {
-            Who::Number(number) => clients.numbered(number),
-            Who::Name(name) => clients.source(&name, line.kind, &line.f),
+            Who::Number(number) => clients.numbered_process(number),
+            Who::Name(name) => clients.named_process(&name, line.kind, &line.f),
         },
         kind: line.kind,
         f: line.f,
@@ -198,7 +198,7 @@ impl<R: BufRead> Iterator for JsonlReader<R> {
 }
 
 /// The message of an error, without its position.
-pub(super) fn problem(error: &serde_json::Error) -> String {
+pub(super) fn message_without_position(error: &serde_json::Error) -> String {
     let message = error.to_string();
     match message.split(" at line ").next().unwrap_or(&message) {
         "recursion limit exceeded" => {
@@ -210,7 +210,7 @@ pub(super) fn problem(error: &serde_json::Error) -> String {
 
 fn malformed_json(line: u64, text: &[u8], error: &serde_json::Error) -> ReadError {
     let got = match std::str::from_utf8(text) {
-        Ok(_) => problem(error),
+        Ok(_) => message_without_position(error),
         Err(_) => "text that is not in UTF-8".to_owned(),
     };
     // serde_json reports line and column in the text.

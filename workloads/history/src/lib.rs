@@ -55,7 +55,7 @@ pub use names::Names;
 pub use operation::{HistoryError, Operation, Outcome, Pairing, ProcessReuse, operations};
 pub use reader::{EventReader, FORMATS, Format, Keyed, ReadOptions};
 pub use recording::{
-    EventOrder, Recording, RecordingError, RecordingOptions, StreamPart, examine, record,
+    EventOrder, Recording, RecordingError, RecordingOptions, StreamPart, check_stream_part, record,
 };
 pub use shared::Shared;
 pub use smol_str::SmolStr;

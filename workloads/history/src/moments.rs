@@ -4,7 +4,7 @@
 //! Points in time are truncated, never rounded, so that all texts show the same digits for a time.
 
 /// Number of decimals that distinguish these times (ns): 3, 6 or 9.
-pub fn digits(moments: impl IntoIterator<Item = u64>) -> usize {
+pub fn decimals_needed(moments: impl IntoIterator<Item = u64>) -> usize {
     let mut moments: Vec<u64> = moments.into_iter().collect();
     moments.sort_unstable();
     moments.dedup();
@@ -54,11 +54,11 @@ mod tests {
 
     #[test]
     fn as_many_digits_as_tell_moments_apart() {
-        assert_eq!(digits([]), 3);
-        assert_eq!(digits([5, 5]), 3);
-        assert_eq!(digits([40_199_900_000, 40_200_100_000]), 3);
-        assert_eq!(digits([40_199_100_000, 40_199_900_000]), 6);
-        assert_eq!(digits([40_199_100_000, 40_199_100_001]), 9);
+        assert_eq!(decimals_needed([]), 3);
+        assert_eq!(decimals_needed([5, 5]), 3);
+        assert_eq!(decimals_needed([40_199_900_000, 40_200_100_000]), 3);
+        assert_eq!(decimals_needed([40_199_100_000, 40_199_900_000]), 6);
+        assert_eq!(decimals_needed([40_199_100_000, 40_199_100_001]), 9);
     }
 
     #[test]

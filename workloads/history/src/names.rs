@@ -15,7 +15,7 @@ pub struct Names {
 
 impl Names {
     /// The usual name of a field, and whether it has another one in the history.
-    pub(super) fn field<'a>(&'a self, name: &'a str) -> (&'a str, bool) {
+    pub(super) fn canonical_field<'a>(&'a self, name: &'a str) -> (&'a str, bool) {
         match self.fields.iter().find(|(_, theirs)| theirs == name) {
             Some((usual, _)) => (usual, true),
             None => (name, false),
@@ -24,23 +24,23 @@ impl Names {
 
     /// Gives the fields of an event their usual names. Of two with the same one, that from the
     /// command line counts, unless it is null.
-    pub(super) fn choose(&self, mut fields: Vec<(SmolStr, Value)>) -> Vec<(SmolStr, Value)> {
+    pub(super) fn rename_fields(&self, mut fields: Vec<(SmolStr, Value)>) -> Vec<(SmolStr, Value)> {
         if self.fields.is_empty() {
             return fields;
         }
         let renamed: Vec<SmolStr> = fields
             .iter()
             .filter(|(_, value)| !value.is_null())
-            .map(|(name, _)| self.field(name))
+            .map(|(name, _)| self.canonical_field(name))
             .filter(|(_, is_renamed)| *is_renamed)
             .map(|(usual, _)| usual.into())
             .collect();
-        fields.retain(|(name, value)| match self.field(name) {
+        fields.retain(|(name, value)| match self.canonical_field(name) {
             (_, true) => !value.is_null(),
             (usual, false) => !renamed.iter().any(|name| name == usual),
         });
         for (name, _) in &mut fields {
-            *name = self.field(name).0.into();
+            *name = self.canonical_field(name).0.into();
         }
         fields
     }
@@ -57,7 +57,7 @@ impl Names {
 
     /// Gives the function of an event, and those in the steps of a transaction, their usual names.
     /// A colon at their beginning is left out: it is that of a keyword which was written as text.
-    pub(super) fn translate(&self, event: &mut Event) {
+    pub(super) fn rename_functions(&self, event: &mut Event) {
         let first = match &event.value {
             Value::List(steps) => steps.first().and_then(function_of),
             _ => None,

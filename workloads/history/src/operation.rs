@@ -245,7 +245,7 @@ impl Pairing {
             }
         };
         self.seats.insert(client, ProcessSlot { process, activity: Activity::Open(next) });
-        let argument = self.shared.ask(&event.value);
+        let argument = self.shared.share_argument(&event.value);
         self.operations.push(invoked(event, process, argument));
         Ok(next)
     }
@@ -268,7 +268,8 @@ impl Pairing {
         let Activity::Open(open) = seat.activity else { return Err(uninvoked(event, client)) };
         let operation = &mut self.operations[open];
         complete(operation, event, client)?;
-        operation.result = self.shared.share(&operation.key, &operation.invoked, &event.value);
+        operation.result =
+            self.shared.share_result(&operation.key, &operation.invoked, &event.value);
         seat.activity = match event.kind {
             EventKind::Info => Activity::Retired(event.index),
             EventKind::Invoke | EventKind::Ok | EventKind::Fail => Activity::Idle,

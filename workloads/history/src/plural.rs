@@ -14,7 +14,7 @@ pub fn count(number: u64) -> String {
 }
 
 /// Formats a count with its noun: `1 operation`, `12 operations`, `3 faults`.
-pub fn counted(number: impl Into<u64>, singular: &str) -> String {
+pub fn format_count(number: impl Into<u64>, singular: &str) -> String {
     let number = number.into();
     let noun = match (number, singular.strip_suffix('y')) {
         (1, _) => singular.to_owned(),
@@ -34,11 +34,11 @@ mod tests {
     #[test]
     fn counts_are_grouped_and_pluralised() {
         assert_eq!(count(1_234_567), "1,234,567");
-        assert_eq!(counted(1_u64, "fault"), "1 fault");
-        assert_eq!(counted(1200_u64, "operation"), "1,200 operations");
-        assert_eq!(counted(2_u64, "history"), "2 histories");
-        assert_eq!(counted(2_u64, "process"), "2 processes");
-        assert_eq!(counted(2_u64, "watch"), "2 watches");
-        assert_eq!(counted(0_u64, "key"), "0 keys");
+        assert_eq!(format_count(1_u64, "fault"), "1 fault");
+        assert_eq!(format_count(1200_u64, "operation"), "1,200 operations");
+        assert_eq!(format_count(2_u64, "history"), "2 histories");
+        assert_eq!(format_count(2_u64, "process"), "2 processes");
+        assert_eq!(format_count(2_u64, "watch"), "2 watches");
+        assert_eq!(format_count(0_u64, "key"), "0 keys");
     }
 }

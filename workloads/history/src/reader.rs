@@ -7,10 +7,10 @@ use super::detect::{Layout, detect};
 use super::edn::EdnReader;
 use super::etcd::EtcdReader;
 use super::jsonl::JsonlReader;
-use super::plural::counted;
+use super::plural::format_count;
 use super::source::{ReadError, TruncatedTail};
 use super::table::TableReader;
-use super::text::{CallsReader, JepsenLogReader, accesses, intervals, sessions};
+use super::text::{CallsReader, JepsenLogReader, parse_awdit, parse_cobra, parse_intervals};
 use super::times::Times;
 use super::unpack::unpack;
 use super::{Event, EventKind, Names, Process, Value};
@@ -108,9 +108,9 @@ impl<'a> EventReader<'a> {
             Layout::Of(Format::Edn) => AnyReader::Edn(EdnReader::new(source, options.tail)),
             Layout::Of(Format::JepsenLog) => AnyReader::JepsenLog(JepsenLogReader::new(source)),
             Layout::Of(Format::Calls) => AnyReader::Calls(CallsReader::new(source)),
-            Layout::Of(Format::Intervals) => AnyReader::Ready(intervals(source)?.into_iter()),
-            Layout::Of(Format::Sessions) => AnyReader::Ready(sessions(source)?.into_iter()),
-            Layout::Of(Format::Accesses) => AnyReader::Ready(accesses(source)?.into_iter()),
+            Layout::Of(Format::Intervals) => AnyReader::Ready(parse_intervals(source)?.into_iter()),
+            Layout::Of(Format::Sessions) => AnyReader::Ready(parse_awdit(source)?.into_iter()),
+            Layout::Of(Format::Accesses) => AnyReader::Ready(parse_cobra(source)?.into_iter()),
             Layout::Table { delimiter, before } => {
                 AnyReader::Table(Box::new(TableReader::new(source, delimiter, before)))
             }
@@ -244,7 +244,7 @@ impl<'a> EventReader<'a> {
             _ => None,
         });
         if self.denied > 0 {
-            let denied = counted(self.denied, "operation");
+            let denied = format_count(self.denied, "operation");
             notes.push(format!("{denied} answered false, which counts as `fail`"));
         }
         if let Some(line) = truncated {
@@ -278,7 +278,7 @@ impl Iterator for EventReader<'_> {
             return Some(Err(ReadError::Malformed { line, column: 1, expected, got }));
         }
         let event = event.map(|mut event| {
-            self.names.translate(&mut event);
+            self.names.rename_functions(&mut event);
             event
         });
         let event = match self.keyed {

@@ -25,7 +25,7 @@ pub struct Shared {
 
 impl Shared {
     /// Returns the argument, sharing the memory of equal steps of earlier arguments.
-    pub fn ask(&mut self, invoked: &Value) -> Value {
+    pub fn share_argument(&mut self, invoked: &Value) -> Value {
         let Value::List(steps) = invoked else { return invoked.clone() };
         replace(steps, |_, step| match step.as_list() {
             Some([_, key, Value::Null]) => known(&mut self.questions, key, step),
@@ -35,7 +35,7 @@ impl Shared {
 
     /// Returns the result of an operation on `key`, sharing the memory of equal parts of `invoked` and of earlier
     /// results.
-    pub fn share(&mut self, key: &Option<Value>, invoked: &Value, result: &Value) -> Value {
+    pub fn share_result(&mut self, key: &Option<Value>, invoked: &Value, result: &Value) -> Value {
         let Value::List(told) = result else { return result.clone() };
         let Value::List(asked) = invoked else {
             return known(&mut self.results, key, result).unwrap_or_else(|| result.clone());
@@ -132,12 +132,13 @@ mod tests {
     fn what_is_equal_is_held_once() {
         let mut shared = Shared::default();
         let asked = value(r#"[["append","x",3],["r","x",null]]"#);
-        let first = shared.share(&None, &asked, &value(r#"[["append","x",3],["r","x",[1,2,3]]]"#));
+        let first =
+            shared.share_result(&None, &asked, &value(r#"[["append","x",3],["r","x",[1,2,3]]]"#));
         assert_eq!(first, value(r#"[["append","x",3],["r","x",[1,2,3]]]"#));
         assert!(Arc::ptr_eq(list(&list(&asked)[0]), list(&list(&first)[0])));
         let asked = value(r#"[["r","y",null],["r","x",null]]"#);
         let second =
-            shared.share(&None, &asked, &value(r#"[["r","y",[1,2,3]],["r","x",[1,2,3]]]"#));
+            shared.share_result(&None, &asked, &value(r#"[["r","y",[1,2,3]],["r","x",[1,2,3]]]"#));
         let read = |value: &Value, at: usize| Arc::clone(list(&list(&list(value)[at])[2]));
         assert!(Arc::ptr_eq(&read(&first, 1), &read(&second, 1)));
         assert!(!Arc::ptr_eq(&read(&first, 1), &read(&second, 0)));
@@ -147,12 +148,12 @@ mod tests {
     fn questions_and_whole_results_are_held_once() {
         let mut shared = Shared::default();
         let text = r#"[["append","x",3],["r","x",null]]"#;
-        let [first, second] = [(); 2].map(|()| shared.ask(&value(text)));
+        let [first, second] = [(); 2].map(|()| shared.share_argument(&value(text)));
         assert_eq!((&first, &second), (&value(text), &value(text)));
         assert!(Arc::ptr_eq(list(&first[1]), list(&second[1])));
         assert!(!Arc::ptr_eq(list(&first[0]), list(&second[0])));
         let mut read = |key: u64, text: &str| {
-            shared.share(&Some(Value::from(key)), &Value::Null, &value(text))
+            shared.share_result(&Some(Value::from(key)), &Value::Null, &value(text))
         };
         let sets = [read(1, "[1,2]"), read(1, "[1,2]"), read(2, "[1,2]"), read(1, "[1,2,3]")];
         assert!(Arc::ptr_eq(list(&sets[0]), list(&sets[1])));
@@ -171,7 +172,7 @@ mod tests {
             (r#"[["r",1,null]]"#, r#"[["r",1,[4,5]],["r",1,5]]"#),
             (r#"[["r",1,null]]"#, "null"),
         ] {
-            assert_eq!(shared.share(&None, &value(asked), &value(told)), value(told));
+            assert_eq!(shared.share_result(&None, &value(asked), &value(told)), value(told));
         }
     }
 }

@@ -67,7 +67,7 @@ pub enum TruncatedTail {
 }
 
 /// The beginning of a text, as quoted in errors.
-pub(super) fn quoted(text: &[u8]) -> String {
+pub(super) fn quoted_excerpt(text: &[u8]) -> String {
     const CHARACTERS: usize = 40;
     let text = String::from_utf8_lossy(&text[..text.len().min(4 * CHARACTERS)]);
     match text.char_indices().nth(CHARACTERS) {

@@ -16,7 +16,7 @@ pub(super) struct Span {
 
 /// The events of all operations, in the order of their times. Operations of different processes
 /// that touch count as concurrent, as far as the order of each process allows that.
-pub(super) fn events(mut spans: Vec<Span>) -> Result<Vec<Event>, ReadError> {
+pub(super) fn to_events(mut spans: Vec<Span>) -> Result<Vec<Event>, ReadError> {
     spans.sort_by_key(|span| (span.invocation.time, span.completion.time));
     let mut events = Vec::with_capacity(2 * spans.len());
     let mut queues: BTreeMap<Process, VecDeque<Event>> = BTreeMap::new();

@@ -79,7 +79,7 @@ impl Times {
     }
 
     /// Like `read`, for a time whose unit is known.
-    pub(super) fn read_in(&mut self, time: &Value, unit: u64) -> Option<u64> {
+    pub(super) fn read_with_unit(&mut self, time: &Value, unit: u64) -> Option<u64> {
         match parts(time) {
             Some((whole, fraction)) => self.note_time(scaled(whole, fraction, unit)),
             None => self.read(Some(time)),

@@ -34,14 +34,14 @@ const WITHOUT_VALUE: &[&str] = &["acquire", "release"];
 pub(super) type Others = Vec<(SmolStr, Value)>;
 
 /// The usual field that another program may call so.
-pub(super) fn usual(name: &str) -> Option<&'static str> {
+pub(super) fn canonical_field(name: &str) -> Option<&'static str> {
     let plain: String =
         name.chars().filter(char::is_ascii_alphanumeric).collect::<String>().to_ascii_lowercase();
     OTHERS.iter().find(|(_, others)| others.contains(&plain.as_str())).map(|(usual, _)| *usual)
 }
 
 /// A hint for an event without the field `missing`, which has these others. A line of its own.
-pub(super) fn hint<'n>(
+pub(super) fn missing_field_hint<'n>(
     missing: &str,
     fields: impl IntoIterator<Item = (&'n str, &'n Value)>,
 ) -> String {
@@ -62,7 +62,7 @@ pub(super) fn hint<'n>(
             "\nhint: for the list {name}, pipe `jq -c '.{name}[]' FILE` into `check -`"
         );
     }
-    match fields.iter().find(|(name, _)| usual(name) == Some(missing)) {
+    match fields.iter().find(|(name, _)| canonical_field(name) == Some(missing)) {
         Some((theirs, _)) => format!("\nhint: --field {missing}={theirs}, if that is its name"),
         None if fields.is_empty() => String::new(),
         None => {
@@ -104,7 +104,7 @@ impl Unread {
         let find = |field: &str| {
             let is_named = names.fields.iter().any(|(usual, _)| usual == field);
             let mut others = others.iter().filter(|(_, value)| !value.is_null());
-            others.find(|(name, _)| !is_named && usual(name) == Some(field))
+            others.find(|(name, _)| !is_named && canonical_field(name) == Some(field))
         };
         if !event.has_time
             && self.time.is_none()

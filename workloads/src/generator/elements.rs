@@ -40,12 +40,12 @@ pub struct ElementsGenerator {
 
 impl ElementsGenerator {
     /// A generator of `add` and `read`.
-    pub fn set(options: &GeneratorOptions) -> Self {
+    pub fn for_set(options: &GeneratorOptions) -> Self {
         Self::new(options, Functions { put: "add", other: "read" })
     }
 
     /// A generator of `enqueue` and `dequeue`.
-    pub fn queue(options: &GeneratorOptions) -> Self {
+    pub fn for_queue(options: &GeneratorOptions) -> Self {
         Self::new(options, Functions { put: "enqueue", other: "dequeue" })
     }
 
@@ -127,7 +127,7 @@ mod tests {
     #[test]
     fn the_final_phase_empties_every_queue() {
         let options = GeneratorOptions { concurrency: 10, keys: 2, seed: 3 };
-        let mut generator = ElementsGenerator::queue(&options);
+        let mut generator = ElementsGenerator::for_queue(&options);
         let mut left: BTreeMap<u64, Vec<Value>> = BTreeMap::new();
         let mut act = |generator: &mut ElementsGenerator, worker, invocation: Invocation| {
             let key = invocation.key.as_ref().and_then(Value::as_u64).unwrap();
@@ -160,7 +160,7 @@ mod tests {
     #[test]
     fn elements_never_repeat() {
         let options = GeneratorOptions { concurrency: 5, keys: 1, seed: 3 };
-        let mut generator = ElementsGenerator::set(&options);
+        let mut generator = ElementsGenerator::for_set(&options);
         let mut seen = std::collections::HashSet::new();
         for worker in (0..5).cycle().take(1_000) {
             let invocation = generator.next(worker);

@@ -73,7 +73,7 @@ impl KeyGroups {
     }
 
     /// The current key of each group.
-    pub(super) fn current(&self) -> impl Iterator<Item = u64> {
+    pub(super) fn current_keys(&self) -> impl Iterator<Item = u64> {
         self.groups.iter().map(|group| group.key)
     }
 
@@ -119,7 +119,7 @@ impl KeyGroups {
     }
 
     /// All keys that were used so far.
-    pub(super) fn used(&self) -> std::ops::Range<u64> {
+    pub(super) fn used_keys(&self) -> std::ops::Range<u64> {
         0..self.next_key
     }
 
@@ -128,7 +128,7 @@ impl KeyGroups {
     pub(super) fn final_keys(&self, worker: usize) -> impl Iterator<Item = u64> {
         let is_old =
             |key: &u64| self.groups.iter().all(|group| group.keys().all(|new| new != *key));
-        let share = self.used().skip(worker).step_by(self.concurrency).filter(is_old);
+        let share = self.used_keys().skip(worker).step_by(self.concurrency).filter(is_old);
         self.groups[self.group(worker)].keys().chain(share)
     }
 }
@@ -159,8 +159,8 @@ mod tests {
             keys.use_key(usize::from(operation % 3 == 0));
         }
         let read: Vec<u64> = (0..6).flat_map(|worker| keys.final_keys(worker)).collect();
-        assert_eq!(read.iter().copied().collect::<BTreeSet<_>>(), keys.used().collect());
+        assert_eq!(read.iter().copied().collect::<BTreeSet<_>>(), keys.used_keys().collect());
         // Only the four newest keys of each group are read by all three of its workers.
-        assert_eq!(read.len(), keys.used().count() + 2 * 4 * 2);
+        assert_eq!(read.len(), keys.used_keys().count() + 2 * 4 * 2);
     }
 }

@@ -71,7 +71,7 @@ impl Generator for LogGenerator {
             (worker as u64 + self.concurrency - log % self.concurrency) % self.concurrency
         };
         let mine = |log: &u64| behind(*log) < CLIENTS_PER_KEY as u64;
-        self.keys.used().filter(mine).map(poll).collect()
+        self.keys.used_keys().filter(mine).map(poll).collect()
     }
 }
 

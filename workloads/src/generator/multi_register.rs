@@ -79,7 +79,7 @@ impl Generator for MultiRegisterGenerator {
     }
 
     fn current_reads(&mut self) -> Vec<Invocation> {
-        self.keys.current().map(read_all).collect()
+        self.keys.current_keys().map(read_all).collect()
     }
 }
 

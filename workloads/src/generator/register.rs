@@ -176,7 +176,7 @@ impl Generator for RegisterGenerator {
     }
 
     fn current_reads(&mut self) -> Vec<Invocation> {
-        self.keys.current().map(read).collect()
+        self.keys.current_keys().map(read).collect()
     }
 }
 

@@ -15,7 +15,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::key_groups::KeyGroups;
-use super::watch::{revision, whole_scan};
+use super::watch::{last_revision, whole_scan};
 use super::{Generator, GeneratorOptions, Invocation, OptionalOperation};
 
 /// The error with which a system refuses `compact`, `read-put` and `"at"`. They are not asked again.
@@ -208,7 +208,7 @@ impl Generator for RevisionsGenerator {
     }
 
     fn observe(&mut self, worker: usize, completion: &Event) {
-        let (watcher, told) = (&mut self.watchers[worker], revision(&completion.value));
+        let (watcher, told) = (&mut self.watchers[worker], last_revision(&completion.value));
         match (completion.f.as_str(), completion.kind) {
             ("watch" | "poll", EventKind::Ok) => watcher.received = told.or(watcher.received),
             ("watch" | "poll", _) => watcher.polls = 0,
@@ -232,6 +232,6 @@ impl Generator for RevisionsGenerator {
     }
 
     fn current_reads(&mut self) -> Vec<Invocation> {
-        self.ranges.current().map(whole_scan).collect()
+        self.ranges.current_keys().map(whole_scan).collect()
     }
 }

@@ -67,7 +67,7 @@ impl Generator for TextsGenerator {
     }
 
     fn current_reads(&mut self) -> Vec<Invocation> {
-        self.keys.current().map(read).collect()
+        self.keys.current_keys().map(read).collect()
     }
 }
 

@@ -30,12 +30,12 @@ pub struct TransactionGenerator {
 
 impl TransactionGenerator {
     /// A generator with the steps `r` and `append`.
-    pub fn appends(options: &GeneratorOptions) -> Self {
+    pub fn for_appends(options: &GeneratorOptions) -> Self {
         Self::new(options, "append")
     }
 
     /// A generator with the steps `r` and `w`.
-    pub fn writes(options: &GeneratorOptions) -> Self {
+    pub fn for_writes(options: &GeneratorOptions) -> Self {
         Self::new(options, "w")
     }
 
@@ -112,7 +112,7 @@ mod tests {
     #[test]
     fn values_never_repeat_on_a_key_and_keys_retire() {
         let options = GeneratorOptions { concurrency: 4, keys: 1, seed: 5 };
-        let mut generator = TransactionGenerator::appends(&options);
+        let mut generator = TransactionGenerator::for_appends(&options);
         let (mut written, mut read) = (HashSet::new(), HashSet::new());
         for _ in 0..1_000 {
             let invocation = generator.next(0);

@@ -92,7 +92,7 @@ pub(super) fn whole_scan(range: u64) -> Invocation {
 }
 
 /// The last revision in the responses of a watch, or in the result of a write.
-pub(super) fn revision(value: &Value) -> Option<i64> {
+pub(super) fn last_revision(value: &Value) -> Option<i64> {
     let Some(responses) = value.as_list() else { return value.get("revision")?.as_i64() };
     let told = |response: &Value| {
         let last = || response.get("events")?.as_list()?.last()?.get("revision");
@@ -133,13 +133,13 @@ impl Generator for WatchGenerator {
 
     fn observe(&mut self, worker: usize, completion: &Event) {
         if let Some(range) = self.changing[worker].take()
-            && let Some(revision) = revision(&completion.value)
+            && let Some(revision) = last_revision(&completion.value)
         {
             let first = self.first_changes.entry(range).or_insert(revision);
             *first = revision.min(*first);
         }
         let known = &mut self.known[worker];
-        match (completion.kind, revision(&completion.value)) {
+        match (completion.kind, last_revision(&completion.value)) {
             (EventKind::Ok, Some(revision)) => {
                 let (first, last) = known.unwrap_or((revision, revision));
                 *known = Some((first.min(revision), last.max(revision)));
@@ -162,7 +162,7 @@ impl Generator for WatchGenerator {
     }
 
     fn current_reads(&mut self) -> Vec<Invocation> {
-        self.ranges.current().filter(|_| self.has_scans).map(whole_scan).collect()
+        self.ranges.current_keys().filter(|_| self.has_scans).map(whole_scan).collect()
     }
 }
 

@@ -184,7 +184,7 @@ impl Generator for WeightedGenerator {
                 && (operation.weight > 0 || self.effects.only_reads(operation.f, &Value::Null))
                 && !operation.argument.is_unique()
         };
-        let keys = self.keys.as_ref().map(|keys| keys.current().map(Some).collect());
+        let keys = self.keys.as_ref().map(|keys| keys.current_keys().map(Some).collect());
         let mut invocations = Vec::new();
         for (group, key) in keys.unwrap_or_else(|| vec![None]).into_iter().enumerate() {
             for operation in self.operations.iter().filter(is_usable) {

@@ -14,7 +14,7 @@ pub const APPEND: Workload = Workload {
     interface: Interface::ListAppend,
     required: &["txn"],
     clients_per_key: 2,
-    generator: |options| Box::new(TransactionGenerator::appends(options)),
+    generator: |options| Box::new(TransactionGenerator::for_appends(options)),
     total: None,
     expectations: &[Expectation { model: "list-append", property: "strict-serializable" }],
     local_expectations: &[Expectation { model: "list-append", property: "serializable" }],

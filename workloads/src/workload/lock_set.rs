@@ -15,7 +15,7 @@ pub(crate) const LOCK_SET: Workload = Workload {
     interface: Interface::LockSet,
     required: &["add", "read"],
     clients_per_key: 5,
-    generator: |options| Box::new(ElementsGenerator::set(options)),
+    generator: |options| Box::new(ElementsGenerator::for_set(options)),
     total: None,
     expectations: &[
         Expectation { model: "set-full", property: "linearizable" },

@@ -13,7 +13,7 @@ pub const QUEUE: Workload = Workload {
     interface: Interface::Queue,
     required: &["enqueue", "dequeue"],
     clients_per_key: 5,
-    generator: |options| Box::new(ElementsGenerator::queue(options)),
+    generator: |options| Box::new(ElementsGenerator::for_queue(options)),
     total: None,
     expectations: &[
         Expectation { model: "unordered-queue", property: "linearizable" },

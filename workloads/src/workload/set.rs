@@ -13,7 +13,7 @@ pub const SET: Workload = Workload {
     interface: Interface::Set,
     required: &["add", "read"],
     clients_per_key: 5,
-    generator: |options| Box::new(ElementsGenerator::set(options)),
+    generator: |options| Box::new(ElementsGenerator::for_set(options)),
     total: None,
     expectations: &[
         Expectation { model: "set-full", property: "linearizable" },

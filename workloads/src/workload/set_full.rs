@@ -13,7 +13,7 @@ pub(crate) const SET_FULL: Workload = Workload {
     interface: Interface::SetValue,
     required: &["add", "read"],
     clients_per_key: 5,
-    generator: |options| Box::new(ElementsGenerator::set(options)),
+    generator: |options| Box::new(ElementsGenerator::for_set(options)),
     total: None,
     expectations: &[
         Expectation { model: "set-full", property: "linearizable" },

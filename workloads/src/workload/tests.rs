@@ -2,7 +2,7 @@
 
 use checker::linearizable::Unlimited;
 use checker::{CheckOptions, Verdict, checker};
-use synthetic::script;
+use synthetic::parse_script;
 
 use super::{Expectation, Workload};
 use crate::registry::{WORKLOADS, workload};
@@ -12,7 +12,7 @@ fn verdict(workload: &Workload, expectations: &[Expectation], text: &str) -> Ver
     let options = CheckOptions { total: workload.total, ..CheckOptions::default() };
     let verdicts = expectations.iter().map(|expected| {
         let checker = checker(expected.model, Some(expected.property)).unwrap();
-        (checker.check)(&script(text), &options, &Unlimited).unwrap().verdict
+        (checker.check)(&parse_script(text), &options, &Unlimited).unwrap().verdict
     });
     verdicts.max().unwrap()
 }

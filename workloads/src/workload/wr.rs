@@ -13,7 +13,7 @@ pub const WR: Workload = Workload {
     interface: Interface::ReadWrite,
     required: &["txn"],
     clients_per_key: 2,
-    generator: |options| Box::new(TransactionGenerator::writes(options)),
+    generator: |options| Box::new(TransactionGenerator::for_writes(options)),
     total: None,
     expectations: &[Expectation { model: "rw-register", property: "strict-serializable" }],
     local_expectations: &[Expectation { model: "rw-register", property: "serializable" }],

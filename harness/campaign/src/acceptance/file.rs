@@ -79,7 +79,7 @@ impl AcceptedFile {
                 None => {
                     old.issue == entry.issue
                         && old.released.is_none()
-                        && old.lists(&entry.system, &entry.failures[0])
+                        && old.lists_similar_failure(&entry.system, &entry.failures[0])
                 }
             };
             let old = entries.iter().enumerate().find(|(_, old)| is_its_place(old));
@@ -107,7 +107,7 @@ impl AcceptedFile {
         let Some((position, old)) = old else {
             let [none, one] = [file(vec![]), file(vec![new])];
             if is_inline {
-                return user_file::updated(&text, |root| Some(root), [&none, &one]);
+                return user_file::update_table(&text, |root| Some(root), [&none, &one]);
             }
             let added = format!("\n{}", toml::to_string(&one)?);
             return Ok(format!("{text}{}", user_file::with_line_ends_of(&text, added)));
@@ -119,7 +119,7 @@ impl AcceptedFile {
             true => (0..text.len(), position),
             false => (start(position)..start(position + 1), 0),
         };
-        let changed = user_file::updated(
+        let changed = user_file::update_table(
             &text[lines.clone()],
             |root| root.get_mut("accepted")?.get_mut(index),
             [old, new],
@@ -162,13 +162,13 @@ impl AcceptedFile {
             let scenario = entry.scenario.map(|scenario| scenario.checked(self.path().to_owned()));
             entry.scenario = scenario.transpose().map_err(|error| BadUsage(error.to_string()))?;
             if let Some((finding, scenario)) = entry.released.clone().zip(entry.scenario.clone()) {
-                if !entry.failures.is_empty() || !entry.needs().is_empty() {
+                if !entry.failures.is_empty() || !entry.required_faults_and_settings().is_empty() {
                     return Err(refused(
                         "the entry has both the old table `finding` and the fields that replace \
                          it; keep only one of them",
                     ));
                 }
-                let finding = symptoms::upgraded(finding, &scenario);
+                let finding = symptoms::upgrade_symptoms(finding, &scenario);
                 entry = Entry {
                     released: entry.released,
                     leave_out: entry.leave_out,
@@ -203,7 +203,7 @@ mod tests {
         let down = "check = 'recovery', asked = 'status', ended = 'status 101'";
         let mut run = Evidence::example(&["kill", "sync=off"], &[panic, down]);
         run.conditions.system = "my-store".to_owned();
-        assert_eq!(accepted.remaining(&run), []);
+        assert_eq!(accepted.unaccepted_failures(&run), []);
     }
 
     #[test]
@@ -220,7 +220,7 @@ mod tests {
 
         let crash = "check = 'crash', message = 'panic: page # is lost', location = 'main.get'";
         let accepted = file.read().unwrap();
-        assert_eq!(accepted.remaining(&Evidence::example(&["kill"], &[crash])), []);
+        assert_eq!(accepted.unaccepted_failures(&Evidence::example(&["kill"], &[crash])), []);
         assert!(accepted.entries[0].too_wide_warning().unwrap().contains("accept old` narrows it"));
 
         file.add(Entry::example(&["kill"], &[crash]), Some("old")).unwrap();

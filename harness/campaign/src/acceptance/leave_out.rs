@@ -29,7 +29,7 @@ impl LeftOut {
     }
 
     /// A phrase for messages, such as `the operation read-put`.
-    pub fn words(&self) -> String {
+    pub fn describe(&self) -> String {
         format!("the {}", String::from(self.clone()).replacen(':', " ", 1))
     }
 }

@@ -122,7 +122,7 @@ impl Entry {
         scenario.finding = Some(Identity {
             title: self.title.clone(),
             system: self.system.clone(),
-            had: Some(self.needs()),
+            had: Some(self.required_faults_and_settings()),
             rate: self.rate,
             idle_steps: self.idle_steps.clone(),
             failures: self.failures.clone(),
@@ -132,7 +132,7 @@ impl Entry {
         Some(scenario)
     }
 
-    pub fn needs(&self) -> FaultsAndSettings {
+    pub fn required_faults_and_settings(&self) -> FaultsAndSettings {
         FaultsAndSettings { faults: self.faults.clone(), settings: self.settings.clone() }
     }
 
@@ -151,7 +151,8 @@ impl Entry {
     /// Whether the entry lists `failure`, and `run` had the required faults and settings before
     /// that failure.
     fn suppresses(&self, failure: &Signature, run: &Evidence) -> bool {
-        let lists = |list: &[Signature], seen: &Signature| list.iter().any(|own| own.names(seen));
+        let lists =
+            |list: &[Signature], seen: &Signature| list.iter().any(|own| own.matches_failure(seen));
         // Every defect may end in a silent crash, so that signature alone identifies none.
         let identifies = |seen: &Signature| {
             lists(&self.failures, seen) && !(seen.is_silent_crash() && self.leave_out.is_empty())
@@ -161,8 +162,10 @@ impl Entry {
         // So an entry for a restart must not suppress a loss after a power loss.
         let needs_same_class = failure.is_wrong_data() && !failure.is_old_read();
         let had_trigger = [&self.faults].into_iter().chain(&self.or_faults).any(|faults| {
-            had.meet(&FaultsAndSettings { faults: faults.clone(), settings: self.settings.clone() })
-                && (!needs_same_class || faults.is_subset(&had.faults))
+            had.satisfies(&FaultsAndSettings {
+                faults: faults.clone(),
+                settings: self.settings.clone(),
+            }) && (!needs_same_class || faults.is_subset(&had.faults))
         });
         self.applies_to(&run.conditions)
             && had_trigger
@@ -172,10 +175,13 @@ impl Entry {
 
     /// Whether the entry is the user's own, and lists `failure` of `system`, or a failure like it, under any
     /// faults. Such an entry can be widened to `failure`.
-    pub fn lists(&self, system: &str, failure: &Signature) -> bool {
+    pub fn lists_similar_failure(&self, system: &str, failure: &Signature) -> bool {
         !self.is_documented
             && self.system == system
-            && self.failures.iter().any(|own| own.names(failure) || own.resembles(failure))
+            && self
+                .failures
+                .iter()
+                .any(|own| own.matches_failure(failure) || own.resembles(failure))
     }
 
     /// Widens the entry so that it also accepts what `other` accepts.
@@ -205,7 +211,7 @@ impl Entry {
 
     /// Explains why the entry cannot apply to any run of `system` with the `constant` settings.
     /// `None` if the entry may apply.
-    pub(crate) fn mismatch(
+    pub(crate) fn mismatch_reason(
         &self,
         system: &str,
         constant: &BTreeMap<String, String>,
@@ -239,7 +245,7 @@ impl Entry {
             return Some(format!(
                 "the entry is broad: in runs with {} it accepts “{whole}”, whatever the defect; \
                  set `leave-out` to avoid the trigger instead",
-                self.needs()
+                self.required_faults_and_settings()
             ));
         }
         let is_wide = |failure: &Signature| {
@@ -262,14 +268,15 @@ impl Entry {
     /// A note for the user on what searches no longer test because of `leave_out`. `None` if that
     /// list is empty.
     pub fn not_tested(&self) -> Option<String> {
-        let parts = Vec::from_iter(self.leave_out.iter().map(LeftOut::words));
+        let parts = Vec::from_iter(self.leave_out.iter().map(LeftOut::describe));
         let settings = Vec::from_iter(&self.settings);
         let condition =
             match self.is_documented && !settings.is_empty() && self.leaves_out_only_faults() {
-                true => format!(" with {}", words::list(&settings)),
+                true => format!(" with {}", words::join_with_and(&settings)),
                 false => String::new(),
             };
-        (!parts.is_empty()).then(|| format!("no longer tested: {}{condition}", words::list(&parts)))
+        (!parts.is_empty())
+            .then(|| format!("no longer tested: {}{condition}", words::join_with_and(&parts)))
     }
 
     /// Whether `leave_out` lists only faults. Runs to which the entry does not apply can then still
@@ -345,7 +352,7 @@ impl Entry {
         if let Some(scenario) = &self.scenario {
             RunSpec::with_steps_of(scenario).map(drop).map_err(|BadUsage(reason)| reason)?;
         }
-        self.check_width(&self.needs())
+        self.check_width(&self.required_faults_and_settings())
     }
 }
 
@@ -366,7 +373,7 @@ impl Accepted {
     }
 
     /// The failures of `run` that no entry suppresses.
-    pub fn remaining(&self, run: &Evidence) -> Vec<Signature> {
+    pub fn unaccepted_failures(&self, run: &Evidence) -> Vec<Signature> {
         run.failures
             .iter()
             .filter(|failure| self.entry_for(failure, run).is_none())
@@ -376,7 +383,7 @@ impl Accepted {
 
     /// The fault classes that trigger accepted defects of `system`: the strongest class of each
     /// entry. Documented behaviour and entries with `leave_out` are ignored.
-    pub(crate) fn triggers(&self, system: &str) -> BTreeSet<FaultClass> {
+    pub(crate) fn trigger_fault_classes(&self, system: &str) -> BTreeSet<FaultClass> {
         let own = self
             .entries
             .iter()
@@ -472,12 +479,12 @@ mod tests {
         let stale = "check = 'linearizable', anomaly = 'stale-read'";
         let accepted = Accepted { entries: vec![Entry::example(&["pause"], &[stale])] };
         let mut run = Evidence::example(&["pause"], &[stale]);
-        assert_eq!(accepted.remaining(&run), []);
+        assert_eq!(accepted.unaccepted_failures(&run), []);
         run.early.push(runner::failure::EarlyFailure {
             failure: run.failures[0].clone(),
             faults: BTreeSet::new(),
         });
-        assert_eq!(accepted.remaining(&run), run.failures);
+        assert_eq!(accepted.unaccepted_failures(&run), run.failures);
     }
 
     #[test]
@@ -490,9 +497,9 @@ mod tests {
             faults: [FaultClass::Outage].into(),
         });
         let mut accepted = Accepted { entries: vec![Entry::example(&["kill"], &[loss, stale])] };
-        assert_eq!(accepted.remaining(&run), run.failures);
+        assert_eq!(accepted.unaccepted_failures(&run), run.failures);
         accepted.entries.push(Entry::example(&["pause"], &[stale]));
-        assert_eq!(accepted.remaining(&run), []);
+        assert_eq!(accepted.unaccepted_failures(&run), []);
     }
 
     const PANIC: &str = "check = 'crash', message = 'a'";
@@ -503,7 +510,8 @@ mod tests {
         let mut entry = Entry::example(&["kill", "sync=off"], &[PANIC]);
         entry.consequences.push(Signature::example(DOWN));
         let accepted = Accepted { entries: vec![entry] };
-        let left = |had, failures| accepted.remaining(&Evidence::example(had, failures)).len();
+        let left =
+            |had, failures| accepted.unaccepted_failures(&Evidence::example(had, failures)).len();
         assert_eq!(left(&["power-loss", "sync=off"], &[PANIC, DOWN]), 0);
         assert_eq!(left(&["kill", "sync=off"], &[PANIC, "anomaly = 'G1a'"]), 1);
         assert_eq!(left(&["kill", "sync=off"], &[DOWN]), 1);
@@ -517,9 +525,9 @@ mod tests {
         let accepted =
             Accepted { entries: vec![Entry { leave_out, ..Entry::example(&[], &[PANIC]) }] };
         let mut run = Evidence::example(&[], &[PANIC]);
-        assert_eq!(accepted.remaining(&run), run.failures);
+        assert_eq!(accepted.unaccepted_failures(&run), run.failures);
         run.conditions.operations.insert("cas".to_owned());
-        assert_eq!(accepted.remaining(&run), []);
+        assert_eq!(accepted.unaccepted_failures(&run), []);
     }
 
     #[test]
@@ -528,14 +536,14 @@ mod tests {
         const VANISHED: &str = "anomaly = 'vanished-write'";
         let is_struck = |entry: &str, fault: &str, seen: &str| {
             let accepted = Accepted { entries: vec![Entry::example(&["partition"], &[entry])] };
-            accepted.remaining(&Evidence::example(&[fault], &[seen])).is_empty()
+            accepted.unaccepted_failures(&Evidence::example(&[fault], &[seen])).is_empty()
         };
         assert!(is_struck(LOST, "pause", LOST) && !is_struck(LOST, "power-loss", LOST));
         assert!(!is_struck(LOST, "pause", VANISHED) && !is_struck(VANISHED, "pause", LOST));
 
         let documented = Entry { is_documented: true, ..Entry::example(&["partition"], &[LOST]) };
         let run = Evidence::example(&["power-loss"], &[LOST]);
-        assert_eq!(Accepted { entries: vec![documented] }.remaining(&run), run.failures);
+        assert_eq!(Accepted { entries: vec![documented] }.unaccepted_failures(&run), run.failures);
     }
 
     #[test]
@@ -543,7 +551,8 @@ mod tests {
         let back = "anomaly = 'went-back'";
         let lost = "anomaly = 'lost-write'";
         let accepted = Accepted { entries: vec![Entry::example(&["kill"], &[back])] };
-        let left = |fault| accepted.remaining(&Evidence::example(&[fault], &[back, lost]));
+        let left =
+            |fault| accepted.unaccepted_failures(&Evidence::example(&[fault], &[back, lost]));
         assert_eq!(left("power-loss"), [Signature::example(lost)]);
         assert_eq!(left("pause").len(), 2);
     }
@@ -553,7 +562,7 @@ mod tests {
         let silent = "check = 'crash', ended = 'SIGSEGV'";
         let is_accepted = |entry: Entry, failures| {
             let run = Evidence::example(&["kill"], failures);
-            Accepted { entries: vec![entry] }.remaining(&run).is_empty()
+            Accepted { entries: vec![entry] }.unaccepted_failures(&run).is_empty()
         };
         let (alone, both) = (&[silent], &[PANIC, silent]);
         let entry = Entry::example(&["kill"], alone);
@@ -570,7 +579,7 @@ mod tests {
             let seen =
                 runner::failure::Failure::unrecovered(None, asked, Some(answer), String::new());
             Signature::example(&format!("check = 'recovery', asked = '{asked}'{fields}"))
-                .names(&seen.signature)
+                .matches_failure(&seen.signature)
         };
         assert!(names("", "status", "corrupt") && !names(", message = ''", "status", "corrupt"));
         assert!(names(
@@ -592,7 +601,7 @@ mod tests {
             let mut run = Evidence::example(&[fault], &[]);
             run.conditions.system = "nats".to_owned();
             run.failures.extend(answers.iter().map(failure).map(|failure| failure.signature));
-            accepted.remaining(&run).len()
+            accepted.unaccepted_failures(&run).len()
         };
         let disabled = "JetStream not enabled (10076)";
         let behind = "JetStream is not current with the meta leader";
@@ -610,8 +619,9 @@ mod tests {
             documented(&adapter_file).unwrap();
         }
         let entry = documented(&systems::adapter_file("nats").unwrap()).unwrap().remove(0);
-        let mismatch =
-            |value: &str| entry.mismatch("nats", &[("sync".to_owned(), value.to_owned())].into());
+        let mismatch = |value: &str| {
+            entry.mismatch_reason("nats", &[("sync".to_owned(), value.to_owned())].into())
+        };
         assert_eq!(mismatch("default"), None);
         assert_eq!(mismatch("always").unwrap(), "these runs have the setting sync=always");
     }

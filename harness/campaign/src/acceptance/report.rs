@@ -56,7 +56,7 @@ impl EntryReport {
     pub(crate) fn describe(&self, occurrences: u64) -> String {
         let mut parts = vec![match occurrences {
             0 => "not seen".to_owned(),
-            runs => format!("occurred in {}", words::counted(runs, "run")),
+            runs => format!("occurred in {}", words::format_count(runs, "run")),
         }];
         parts.extend(
             self.scenario.iter().chain(&self.remarks).map(|part| platform::output::one_line(part)),

@@ -8,7 +8,7 @@ use report::metrics::{Cost, Percentile, Period, Phase, Scope};
 use report::metrics::{FaultMetrics, Measurement, Operations, Outage, ScheduledOperation};
 use report::recorded_run::{ReadRunError, RecordedRun};
 use serde::{Deserialize, Serialize};
-use systems::seed::stream;
+use systems::seed::stream_seed;
 
 use super::inputs::{self, Inputs};
 use super::series::{Kind, MILLION, NOT_SERVED, Series};
@@ -40,13 +40,13 @@ pub struct Distribution {
 }
 
 impl Distribution {
-    pub fn served(&self) -> Option<LatencyHistogram> {
+    pub fn served_latencies(&self) -> Option<LatencyHistogram> {
         LatencyHistogram::decode(&self.histogram).ok()
     }
 
     fn add(&mut self, other: &Distribution) {
-        let Some(mut sum) = other.served() else { return };
-        self.served().iter().for_each(|earlier| sum.merge(earlier));
+        let Some(mut sum) = other.served_latencies() else { return };
+        self.served_latencies().iter().for_each(|earlier| sum.merge(earlier));
         self.due += other.due;
         self.histogram = sum.encode_compressed();
     }
@@ -68,7 +68,7 @@ impl CaseMetrics {
         let plan = inputs::planned_faults(folder).unwrap_or_default();
         own.seeds.insert(run.info.seed);
         own.inputs.add(&inputs::of_run(&run.info, &plan));
-        own.plans.insert(stream(0, &plan.join("\n")));
+        own.plans.insert(stream_seed(0, &plan.join("\n")));
         if let Some(row) = measurement.metrics.row(&Scope::default()) {
             let histogram = row.histogram.clone().unwrap_or_default();
             own.histograms.insert(Phase::All.to_string(), Distribution { due: row.due, histogram });
@@ -276,6 +276,6 @@ mod tests {
         assert_eq!(case.series["quiet latency p99"].median_text(), "not served");
         assert_eq!(case.series["quiet read availability"].median_text(), "95.0 %");
         let all = &case.histograms[&Phase::All.to_string()];
-        assert_eq!((all.due, all.served().unwrap().count()), (2_400, 2_280));
+        assert_eq!((all.due, all.served_latencies().unwrap().count()), (2_400, 2_280));
     }
 }

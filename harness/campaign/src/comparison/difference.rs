@@ -56,12 +56,12 @@ impl Comparison {
     }
 
     /// Number of metrics for which both groups have enough data.
-    pub(super) fn measured(&self) -> usize {
+    pub(super) fn measured_metric_count(&self) -> usize {
         self.rows.iter().filter(|row| row.difference != Difference::NotMeasured).count()
     }
 
     /// Number of metrics in which B is worse by enough to fail `--fail-on-regression`.
-    pub fn regressions(&self) -> usize {
+    pub fn regression_count(&self) -> usize {
         self.rows.iter().filter(|row| row.is_regression).count()
     }
 
@@ -74,7 +74,8 @@ impl Comparison {
     pub fn needs_turns(&self) -> bool {
         let is_slower =
             |row: &Row| row.difference == Difference::Worse && row.caveat == Some(MACHINE);
-        self.regressions() == 0 && (self.has_clear_slowdown() || self.rows.iter().any(is_slower))
+        self.regression_count() == 0
+            && (self.has_clear_slowdown() || self.rows.iter().any(is_slower))
     }
 
     /// Whether B was slower by too much to ignore, although that does not prove a regression.
@@ -84,7 +85,7 @@ impl Comparison {
 
     /// Whether both groups have operations, and at least one metric could be compared.
     pub fn has_evidence(&self) -> bool {
-        self.a.operations > 0 && self.b.operations > 0 && self.measured() > 0
+        self.a.operations > 0 && self.b.operations > 0 && self.measured_metric_count() > 0
     }
 }
 
@@ -216,7 +217,7 @@ pub enum Difference {
 
 impl Difference {
     /// The conclusion as text for display.
-    pub fn words(self) -> &'static str {
+    pub fn display_text(self) -> &'static str {
         match self {
             Difference::Better => "B is better",
             Difference::Worse => "B is worse",
@@ -226,7 +227,7 @@ impl Difference {
     }
 
     /// A symbol for the conclusion, so that the meaning does not depend on colour.
-    pub fn sign(self) -> &'static str {
+    pub fn symbol(self) -> &'static str {
         match self {
             Difference::Better => "▲",
             Difference::Worse => "▼",

@@ -229,7 +229,7 @@ mod tests {
     #[test]
     fn one_long_outage_is_neither_passed_nor_praised() {
         let comparison = compare_groups(&steady(10), &group("down", run(5, 100..140, 25)));
-        assert!(comparison.may_serve_less() && comparison.regressions() == 0);
+        assert!(comparison.may_serve_less() && comparison.regression_count() == 0);
         assert!(comparison.rows.iter().all(|row| row.difference != Difference::Better));
     }
 
@@ -264,7 +264,7 @@ mod tests {
             Group { name: "any".to_owned(), runs: (0..5).map(at).collect() }
         };
         let to = |ms| compare_groups(&in_turns(10), &in_turns(ms));
-        assert!(to(11).regressions() == 0 && to(15).regressions() == 1);
+        assert!(to(11).regression_count() == 0 && to(15).regression_count() == 1);
         assert!(compare_groups(&steady(10), &steady(15)).needs_turns());
     }
 

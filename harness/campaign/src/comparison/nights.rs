@@ -67,7 +67,7 @@ pub(super) fn rows_of_case(
     for (metric, in_b) in &b.series {
         let Some(in_a) = a.series.get(metric) else { continue };
         let mut row = row(metric.clone(), in_a, in_b, conditions);
-        match (turns.decide(metric, conditions), row.difference) {
+        match (turns.has_regressed(metric, conditions), row.difference) {
             (Some(true), _) => row.difference = Difference::Worse,
             (Some(false), Difference::Worse) => row.difference = Difference::NotSeen,
             (None, _)
@@ -98,7 +98,7 @@ pub(super) fn rows_of_case(
 fn row(name: String, a: &Series, b: &Series, conditions: Conditions) -> Row {
     let is_measured = a.is_measured() && b.is_measured();
     Row {
-        chance: is_measured.then(|| (2.0 * b.chance(a).min(a.chance(b))).min(1.0)),
+        chance: is_measured.then(|| (2.0 * b.p_value(a).min(a.p_value(b))).min(1.0)),
         difference: if b.is_worse_than(a, conditions) {
             Difference::Worse
         } else if a.is_worse_than(b, conditions) {

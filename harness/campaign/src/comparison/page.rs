@@ -12,7 +12,7 @@ const OWN_STYLE: &str = include_str!("page.css");
 pub fn render(comparison: &Comparison) -> String {
     let [better, worse] = [Difference::Better, Difference::Worse]
         .map(|wanted| comparison.rows.iter().filter(|row| row.difference == wanted).count());
-    let measured = comparison.measured();
+    let measured = comparison.measured_metric_count();
     let headline = match (better, worse) {
         _ if !comparison.has_evidence() => "Too little data to compare".to_owned(),
         (0, 0) => format!("No difference seen in {measured} of {} metrics", comparison.rows.len()),

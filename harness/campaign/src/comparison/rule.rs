@@ -113,7 +113,7 @@ impl Conditions {
     }
 
     /// The greatest value that does not count as a regression from the baseline value `usual`.
-    pub(super) fn tolerated(self, kind: Kind, usual: u64) -> u64 {
+    pub(super) fn max_tolerated_value(self, kind: Kind, usual: u64) -> u64 {
         // The effects of several seeds average out.
         let seed_weight =
             self.runs_with_other_seeds.map_or(0.0, |runs| 1.0 / (runs.max(1) as f64).sqrt());
@@ -153,9 +153,10 @@ impl Series {
     pub(crate) fn is_worse_than(&self, baseline: &Series, conditions: Conditions) -> bool {
         self.is_measured()
             && baseline.is_measured()
-            && self.median() > conditions.tolerated(self.kind, median(&baseline.at_worst()))
+            && self.median()
+                > conditions.max_tolerated_value(self.kind, median(&baseline.at_worst()))
             && (conditions.has_same_plans && self.stands_apart_from(baseline, conditions)
-                || self.chance(baseline) * conditions.metrics as f64 <= FALSE_ALARMS)
+                || self.p_value(baseline) * conditions.metrics as f64 <= FALSE_ALARMS)
     }
 
     /// Whether a slowdown for which [`Conditions::other_cause`] names the machine or the seed is too large to ignore.
@@ -175,10 +176,10 @@ impl Series {
             Kind::Latency | Kind::Pace => usual,
             // The other metrics vary much more by chance, and with the faults that a seed draws.
             _ if !self.is_worse_than(baseline, conditions) => return false,
-            kind => conditions.tolerated(kind, usual),
+            kind => conditions.max_tolerated_value(kind, usual),
         };
         // A short run has too few samples for the strict rank test, and such a factor is seldom chance.
-        let is_no_chance = self.chance(baseline) <= FALSE_ALARMS
+        let is_no_chance = self.p_value(baseline) <= FALSE_ALARMS
             || self.at_best().first() > baseline.at_worst().last().max(baseline.by_chance.as_ref());
         self.is_measured()
             && baseline.is_measured()
@@ -193,7 +194,7 @@ impl Series {
         let worst = before.last().copied().max(baseline.by_chance).unwrap_or_default();
         let is_far = match self.kind {
             Kind::Failover | Kind::Recovery => self.median() / 2 >= median(&before),
-            Kind::RunTail => self.median() > conditions.tolerated(self.kind, worst),
+            Kind::RunTail => self.median() > conditions.max_tolerated_value(self.kind, worst),
             kind => kind.is_of_whole_run(),
         };
         is_far && self.at_best().first() > Some(&worst)
@@ -203,7 +204,7 @@ impl Series {
     pub(crate) fn is_back_at(&self, baseline: &Series, conditions: Conditions) -> bool {
         self.is_measured()
             && median(&self.at_worst())
-                <= conditions.tolerated(self.kind, median(&baseline.at_worst()))
+                <= conditions.max_tolerated_value(self.kind, median(&baseline.at_worst()))
     }
 }
 

@@ -91,7 +91,9 @@ impl Kind {
     pub fn text(self, sample: u64) -> String {
         match Cost::ALL.into_iter().find(|cost| Kind::of(*cost) == self) {
             Some(cost) => cost.text(self.value(sample)),
-            None if self == Kind::Unserved => words::share(MILLION.saturating_sub(sample), MILLION),
+            None if self == Kind::Unserved => {
+                words::format_percent(MILLION.saturating_sub(sample), MILLION)
+            }
             None if sample >= NOT_SERVED => "not served".to_owned(),
             None => words::duration(sample),
         }
@@ -162,7 +164,7 @@ impl Series {
     }
 
     /// The probability that chance alone ranks these samples so far behind the baseline.
-    pub(super) fn chance(&self, baseline: &Series) -> f64 {
+    pub(super) fn p_value(&self, baseline: &Series) -> f64 {
         rank_test::chance(&baseline.at_worst(), &self.at_best())
     }
 }

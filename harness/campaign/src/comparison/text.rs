@@ -1,6 +1,6 @@
 //! The comparison as a table for the terminal.
 
-use workloads::plural::counted;
+use workloads::plural::format_count;
 
 use super::difference::{Comparison, Difference, Row, RunGroup, Unit};
 use super::turns::{PAIRS_MAX, PAIRS_MIN};
@@ -37,7 +37,7 @@ pub fn render(comparison: &Comparison) -> String {
     for row in comparison.rows.iter().filter(|row| row.is_regression) {
         text.push_str(&format!("\nregression: {}", row.name));
     }
-    if comparison.regressions() > 0 {
+    if comparison.regression_count() > 0 {
         text.push('\n');
     } else if comparison.needs_turns() {
         text.push_str(&format!(
@@ -60,9 +60,9 @@ pub(super) fn side_words(side: &RunGroup) -> String {
     format!(
         "{}: {} ({}), {}",
         side.name,
-        counted(side.runs.len() as u64, "run"),
+        format_count(side.runs.len() as u64, "run"),
         Vec::from_iter(verdicts).join(", "),
-        counted(side.operations, "operation")
+        format_count(side.operations, "operation")
     )
 }
 
@@ -73,11 +73,11 @@ fn cells(row: &Row) -> [String; 5] {
 
 /// The conclusion of a row as text, such as `▼ B is worse`.
 pub(super) fn conclusion(row: &Row) -> String {
-    let sign = row.difference.sign();
+    let sign = row.difference.symbol();
     match (row.difference, row.caveat) {
         (Difference::NotMeasured, Some(caveat)) => format!("{sign} not evaluated: {caveat}"),
-        (difference, Some(caveat)) => format!("{sign} {}, but {caveat}", difference.words()),
-        (difference, None) => format!("{sign} {}", difference.words()),
+        (difference, Some(caveat)) => format!("{sign} {}, but {caveat}", difference.display_text()),
+        (difference, None) => format!("{sign} {}", difference.display_text()),
     }
 }
 

@@ -59,7 +59,7 @@ impl Turns {
             pairs.baseline.samples.push(usual);
             pairs.now.samples.push(series.median());
             let better = usual.min(series.median());
-            let margin = (conditions.tolerated(kind, better) - better).max(1);
+            let margin = (conditions.max_tolerated_value(kind, better) - better).max(1);
             let excess = (series.median() as f64 - usual as f64) / margin as f64;
             pairs.excesses.push(excess.clamp(-EXCESS_MAX, EXCESS_MAX));
         }
@@ -67,7 +67,7 @@ impl Turns {
 
     /// Whether a metric has regressed. `None` leaves the decision to the samples of all runs, which say more about a
     /// metric that does not depend on the machine.
-    pub(crate) fn decide(&self, metric: &str, conditions: Conditions) -> Option<bool> {
+    pub(crate) fn has_regressed(&self, metric: &str, conditions: Conditions) -> Option<bool> {
         let pairs = self.0.get(metric)?;
         pairs
             .is_worse()
@@ -83,7 +83,7 @@ impl Turns {
 impl Pairs {
     /// The baseline and the new value of the pair with the median change. The medians of the two sides
     /// may be from times with different loads.
-    pub(crate) fn typical(&self) -> [Series; 2] {
+    pub(crate) fn median_pair(&self) -> [Series; 2] {
         let mut order = Vec::from_iter(0..self.excesses.len());
         order.sort_by(|a, b| self.excesses[*a].total_cmp(&self.excesses[*b]));
         let middle = order.get(order.len() / 2);

@@ -34,7 +34,7 @@ use runner::scenario::{Step, StepSeed};
 use runner::usage::{BadUsage, duration};
 use tracer::events::{Event, Kind};
 use tracer::triggers::{Scope, Trigger};
-use workloads::plural::counted;
+use workloads::plural::format_count;
 
 use self::source::Moments;
 use crate::acceptance::{Accepted, AcceptedFile, EntryReport};
@@ -172,10 +172,13 @@ impl Search {
             |fits: fn(Kind) -> bool| events.iter().filter(|event| fits(event.kind)).count() as u64;
         output::note(&format!(
             "{}, {}, {} and {} in the run: {} crash points",
-            counted(count(|kind| kind == Kind::Sync), "sync"),
-            counted(count(|kind| kind.is_of_file() && kind != Kind::Sync), "other file operation"),
-            counted(count(|kind| kind == Kind::Message), "message"),
-            counted(count(|kind| kind == Kind::Answer), "answer"),
+            format_count(count(|kind| kind == Kind::Sync), "sync"),
+            format_count(
+                count(|kind| kind.is_of_file() && kind != Kind::Sync),
+                "other file operation"
+            ),
+            format_count(count(|kind| kind == Kind::Message), "message"),
+            format_count(count(|kind| kind == Kind::Answer), "answer"),
             words::count(moments.len() as u64)
         ));
         Ok(moments)
@@ -257,7 +260,7 @@ pub fn crash_points(runs: &ChildRuns, args: &CrashPointsSpec) -> anyhow::Result<
     let folder = std::path::absolute(&args.run)?.join("crash-points");
     let _lock = FolderLock::create(&folder)?;
     // The adapter file may have moved since the run.
-    let adapter = rerun::unchanged(&args.run)?.adapter.clone();
+    let adapter = rerun::read_original_spec(&args.run)?.adapter.clone();
     let subject =
         subject.map_or_else(|| Subject::resolve(&spec.system, adapter.as_deref(), &folder), Ok)?;
     let accepted = args
@@ -270,7 +273,7 @@ pub fn crash_points(runs: &ChildRuns, args: &CrashPointsSpec) -> anyhow::Result<
     let reports = accepted
         .entries
         .iter()
-        .map(|it| EntryReport::new(it, it.mismatch(subject.name(), &BTreeMap::new())));
+        .map(|it| EntryReport::new(it, it.mismatch_reason(subject.name(), &BTreeMap::new())));
     campaign.journal.entry_reports.extend(reports);
     campaign.request.expected.has_own_load = subject.adapter_file.has_own_load();
     let untested = &mut campaign.request.untested;

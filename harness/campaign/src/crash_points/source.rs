@@ -71,7 +71,8 @@ impl RunSource for Moments<'_> {
             let faults = Vec::from_iter(
                 ended.run.folder.iter().flat_map(|run| recorded_run::faults(run)).flatten(),
             );
-            let model = disk_losses::model_of(&faults).map(|model| format!("\n  it {model}"));
+            let model =
+                disk_losses::describe_disk_model(&faults).map(|model| format!("\n  it {model}"));
             let scenario = quoted(ended.job.spec.scenario.clone().unwrap_or_default().as_os_str());
             let command = with_arguments(&[format!("--scenario {scenario}")]);
             self.failed.push(format!(

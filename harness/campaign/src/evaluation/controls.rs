@@ -51,7 +51,7 @@ pub(super) fn describe_passed(controls: &[&Control]) -> Vec<String> {
         passed.partition(|it| matches!(it.observed, Observed::OfTemplate { .. }));
     let names = Vec::from_iter(others.into_iter().map(name));
     let of_others = (!names.is_empty())
-        .then(|| format!("negative controls passed with {}", words::list(&names)));
+        .then(|| format!("negative controls passed with {}", words::join_with_and(&names)));
     templates
         .iter()
         .map(|it| format!("{}: {}", name(it), it.observed.sentence()))

@@ -367,8 +367,8 @@ impl RunCounts {
                 |case: &CaseCounts| if first.undecided > 0 { case.undecided } else { case.runs };
             let runs = cases.iter().map(|(_, case)| count(case)).max().unwrap_or_default();
             let problem = match first.undecided {
-                0 => format!("had no valid run in {}", words::counted(runs, "attempt")),
-                _ => format!("had {}", words::counted(runs, "undecided run")),
+                0 => format!("had no valid run in {}", words::format_count(runs, "attempt")),
+                _ => format!("had {}", words::format_count(runs, "undecided run")),
             };
             let cases = BTreeSet::from_iter(cases.iter().map(|(name, _)| String::clone(name)));
             let title = format!("{} {problem}: {}", list_cases(&cases), first.reason);
@@ -395,7 +395,7 @@ impl RunCounts {
         let mut causes = Vec::from_iter(&self.inconclusive);
         causes.sort_by_key(|(_, runs)| Reverse(runs.count));
         let sentence = |(cause, runs): (&String, &InconclusiveRuns)| {
-            format!("{} {cause}: {}", words::counted(runs.count, "run"), runs.example)
+            format!("{} {cause}: {}", words::format_count(runs.count, "run"), runs.example)
         };
         causes.into_iter().map(sentence).collect()
     }

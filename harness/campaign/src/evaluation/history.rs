@@ -43,7 +43,7 @@ pub(crate) struct AbsentFailure {
 /// The short hash of the working directory's git commit. `None` outside a git checkout.
 pub(crate) fn current_commit() -> Option<String> {
     let command = ["git", "rev-parse", "--short", "HEAD"].map(str::to_owned);
-    Some(short_command::run(&command, GIT_TIMEOUT).ok()?.success().ok()?.trim().to_owned())
+    Some(short_command::run(&command, GIT_TIMEOUT).ok()?.into_stdout().ok()?.trim().to_owned())
 }
 
 impl History {
@@ -99,7 +99,9 @@ impl Campaign {
             .collect();
         let mut absent = Vec::new();
         for (position, campaign) in earlier.iter().enumerate() {
-            for old in campaign.evaluation.findings.iter().filter(|old| old.accepted().is_none()) {
+            for old in
+                campaign.evaluation.findings.iter().filter(|old| old.accepted_label().is_none())
+            {
                 // A later campaign has already reported the failure as ongoing or as gone.
                 let has_reported = |later: &ComparedCampaign<'_>| {
                     later.same_defect(old).is_some() || later.could_show(old, campaign)
@@ -173,7 +175,10 @@ impl<'a> ComparedCampaign<'a> {
             finding.occurrences.iter().any(|it| {
                 it.run.case().is_some()
                     || had.meet_faults(
-                        &finding.needs().unwrap_or(&it.run.evidence.conditions.had).faults,
+                        &finding
+                            .required_faults_and_settings()
+                            .unwrap_or(&it.run.evidence.conditions.had)
+                            .faults,
                     )
             })
         };

@@ -140,7 +140,7 @@ impl Item {
     }
 
     /// Whether the item keeps the campaign from exiting with 0.
-    pub fn fails(&self) -> bool {
+    pub fn is_failing(&self) -> bool {
         self.exit != Exit::Valid
     }
 
@@ -188,7 +188,7 @@ impl Item {
             accepted_elsewhere: accepted
                 .entries
                 .iter()
-                .find(|it| it.lists(&finding.profile.system, finding.signature()))
+                .find(|it| it.lists_similar_failure(&finding.profile.system, finding.signature()))
                 .map(|it| it.issue.clone()),
             page: Some(finding_file(number, "html")),
             reasons,

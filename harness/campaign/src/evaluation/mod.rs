@@ -93,7 +93,7 @@ pub fn evaluate(
     //    exit code 1; 3 in a suite if only the recovery failed; 2 if the simulation may have caused it.
     //    Only the scenarios of accepted findings are no runs in this sense: they are expected to fail.
     let mut unaccepted =
-        Vec::from_iter((1..).zip(&findings).filter(|(_, it)| it.accepted().is_none()));
+        Vec::from_iter((1..).zip(&findings).filter(|(_, it)| it.accepted_label().is_none()));
     unaccepted.sort_by_key(|(_, finding)| (finding.needs_posix(), !finding.signature().is_loss()));
     let mut items = Vec::from_iter(
         unaccepted.iter().map(|(number, it)| Item::of_finding(*number, it, request, accepted)),
@@ -166,7 +166,7 @@ pub fn evaluate(
 /// The status of each accepted finding. The entries that have occurred come first.
 fn entry_statuses(reports: &[EntryReport], findings: &[Finding]) -> Vec<EntryStatus> {
     let status = |report: EntryReport| {
-        let own = findings.iter().filter(|finding| finding.accepted() == Some(&report.label));
+        let own = findings.iter().filter(|finding| finding.accepted_label() == Some(&report.label));
         let times = report.earlier_runs + own.map(Finding::run_count).sum::<u64>();
         EntryStatus {
             has_occurred: times > 0,
@@ -191,7 +191,7 @@ fn notes(
         "{} of {} occurred; they left {} of the runs without a verdict",
         entries.iter().filter(|entry| entry.has_occurred).count(),
         entries.len(),
-        words::share(counts.masked.min(counts.runs), counts.runs.max(1)),
+        words::format_percent(counts.masked.min(counts.runs), counts.runs.max(1)),
     );
     let assertions = &observations.assertions;
     vec![
@@ -204,7 +204,7 @@ fn notes(
         Note::new("controls", "Negative controls", passed_controls),
         Note::new("commands", "Test commands", observations.test_commands.lines()),
         Note {
-            total: assertions.totals(),
+            total: assertions.totals_text(),
             ..Note::new("assertions", "Assertions", assertions.lines())
         },
     ]
@@ -227,7 +227,7 @@ impl Evaluation {
             Exit::Unknown if self.failing_items().any(|it| it.kind == ItemKind::Unfinished) => {
                 "not finished"
             }
-            exit => exit.word(),
+            exit => exit.label(),
         }
     }
 
@@ -238,15 +238,15 @@ impl Evaluation {
         let found = match (self.failing_findings().count(), slowdowns) {
             (0, 0) if self.findings.is_empty() => "no findings".to_owned(),
             (0, 0) => "no new findings".to_owned(),
-            (0, count) => words::counted(count as u64, "worse metric"),
-            (count, _) => words::counted(count as u64, "finding"),
+            (0, count) => words::format_count(count as u64, "worse metric"),
+            (count, _) => words::format_count(count as u64, "finding"),
         };
-        let runs = words::counted(self.counts.runs, "run");
-        format!("{}: {found} in {runs}", words::sentence(self.verdict_word()))
+        let runs = words::format_count(self.counts.runs, "run");
+        format!("{}: {found} in {runs}", words::capitalise(self.verdict_word()))
     }
 
     pub(crate) fn failing_items(&self) -> impl Iterator<Item = &Item> {
-        self.items.iter().filter(|item| item.fails())
+        self.items.iter().filter(|item| item.is_failing())
     }
 
     /// The findings that make the campaign invalid: those that are neither accepted nor suspected.

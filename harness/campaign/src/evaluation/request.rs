@@ -122,7 +122,7 @@ impl Untested {
 
     /// Warns before the first run if the campaign cannot pass on this machine. For a shard that is an
     /// error, so that a CI system can move the shard to another machine.
-    pub fn announce(&self, is_shard: bool) -> Result<(), BadUsage> {
+    pub fn warn_or_refuse(&self, is_shard: bool) -> Result<(), BadUsage> {
         for Item { title, detail, .. } in self.unsupported() {
             let text = format!("{title}\n{}", detail.unwrap_or_default());
             if is_shard {

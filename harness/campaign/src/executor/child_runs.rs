@@ -70,7 +70,7 @@ impl ChildRuns {
     }
 
     /// Lets this process receive the stop signals again, so that it can make a run itself.
-    pub fn end(self) -> io::Result<()> {
+    pub fn unblock_stop_signals(self) -> io::Result<()> {
         Ok(sigprocmask(SigmaskHow::SIG_SETMASK, Some(&self.before), None)?)
     }
 
@@ -99,8 +99,8 @@ impl ChildRuns {
             .args(arguments)
             .env(command_line::PROGRAM, command_line::program())
             .env(runner::run::prepare::checklist::LEFT_TO_COMMAND, left_to_command)
-            .envs(command_line::embedding())
-            .envs(images::environment())
+            .envs(command_line::embedding_env_var())
+            .envs(images::images_env_var())
             .envs(overtime_file.map(|file| (overtime::VARIABLE, file)))
             .process_group(0);
         if let Some((stdout, stderr)) = output {

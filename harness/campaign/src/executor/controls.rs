@@ -72,7 +72,7 @@ pub fn plan(
     let offered = system.offered_workloads();
     let mut chosen: Vec<(&Workload, &RunSpec)> = Vec::new();
     for run in runs {
-        let parts = combined::parts(&run.workload);
+        let parts = combined::workload_names(&run.workload);
         for &workload in parts.filter_map(|name| offered.iter().find(|it| it.name == name)) {
             let has_same_code = |(other, _): &(&Workload, _)| {
                 other.name == workload.name
@@ -130,7 +130,7 @@ pub fn execute(runs: &ChildRuns, spec: &RunSpec, out: &Path) -> std::io::Result<
 
 impl ChildRun {
     /// The result of this run as a negative control.
-    pub fn observed(&self) -> Observed {
+    pub fn control_result(&self) -> Observed {
         self.folder.as_deref().and_then(Observed::of_run).unwrap_or_else(|| {
             let summary = self.results.as_ref().map(|results| results.summary.clone());
             Observed::NotMade { reason: summary.unwrap_or_else(|| self.stderr_tail(STDERR_LINES)) }

@@ -21,7 +21,7 @@ const NOT_STARTED: &str = "failed the check `start`";
 
 /// Executes the preceding runs, and gives `run` their checks and its rate. Returns false if the user stopped them. Must
 /// be called while the process has one thread.
-pub fn make(run: &mut ResolvedRun) -> anyhow::Result<bool> {
+pub fn execute_earlier_runs(run: &mut ResolvedRun) -> anyhow::Result<bool> {
     let needs_rate =
         run.spec.lacks_rate && run.adapter.is_some() && !run.adapter_file().has_own_load();
     let needs_control = run.needs_control() && run.checklist().waiver_of(CONTROL).is_none();
@@ -46,7 +46,7 @@ pub fn make(run: &mut ResolvedRun) -> anyhow::Result<bool> {
                 let Some(child) = one(&runs, run, spec, CONTROL)? else {
                     return Ok((runner::run::phases::control::Observed::Missing, true));
                 };
-                let observed = child.observed();
+                let observed = child.control_result();
                 let has_results = child.results.is_some();
                 let child_has_failed = !child.evidence().failures.is_empty();
                 let check = check_of(&child, "the negative control", observed.check());
@@ -64,14 +64,14 @@ pub fn make(run: &mut ResolvedRun) -> anyhow::Result<bool> {
     if runs.is_stopped() {
         return Ok(false);
     }
-    runs.end()?;
+    runs.unblock_stop_signals()?;
     Ok(true)
 }
 
 /// Executes the preceding runs, and then `run` in this process. A failure of a preceding run counts even if the main
 /// run is stopped or does not start.
 pub fn and_main_run(mut run: ResolvedRun) -> anyhow::Result<(Option<Finished>, Tally)> {
-    let goes_on = make(&mut run)?;
+    let goes_on = execute_earlier_runs(&mut run)?;
     let checks = run.earlier_checks.clone();
     let has_failed_later =
         |check: &Check| check.verdict == Verdict::Invalid && !check.summary.contains(NOT_STARTED);
@@ -111,7 +111,7 @@ fn one(
 /// Returns `otherwise`, unless the run has failed or is undecided. Only such a run keeps its files.
 fn check_of(run: &ChildRun, what: &str, otherwise: Check) -> Check {
     let evidence = run.evidence();
-    let folder = run.folder.as_deref().map(runner::run::relative).unwrap_or_default();
+    let folder = run.folder.as_deref().map(runner::run::relative_to_cwd).unwrap_or_default();
     let undecided = evidence.inconclusive.iter().find(|it| it.kind == InconclusiveKind::Undecided);
     if let Some(failure) = evidence.failures.first() {
         let found = run.folder.as_deref().and_then(|it| runner::run::detection::find(it, failure));
@@ -124,7 +124,7 @@ fn check_of(run: &ChildRun, what: &str, otherwise: Check) -> Check {
     }
     if let Some(it) = undecided.filter(|_| !run.interrupted) {
         let summary = format!("{what} is undecided; see {folder}");
-        return checklist::unknown(
+        return checklist::unknown_check(
             &otherwise.name,
             summary,
             format!("{}: {}", it.check, it.reason),

@@ -123,7 +123,7 @@ mod tests {
         let exported = |included: &[Private]| {
             let out = tempfile::tempdir().unwrap();
             let options = ExportOptions { include: included.to_vec(), link: false };
-            for file in own_files::below(run.path()) {
+            for file in own_files::list_below(run.path()) {
                 copy(&file, run.path(), out.path(), &options).unwrap();
             }
             let files = files_below(out.path(), usize::MAX).unwrap();

@@ -29,7 +29,7 @@ pub(crate) const JUNIT: &str = "junit.xml";
 const ATTEMPTS_MAX: u16 = 100;
 
 /// The current time in the format of records: UTC, RFC 3339, whole seconds.
-pub fn now() -> String {
+pub fn timestamp_now() -> String {
     jiff::Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string()
 }
 
@@ -106,12 +106,12 @@ impl CampaignFolders {
         let folders = entries(&self.root, fs::FileType::is_dir).unwrap_or_default();
         let mut campaigns: Vec<CampaignFolder> =
             folders.into_iter().map(|path| CampaignFolder { path }).collect();
-        campaigns.sort_by_cached_key(|campaign| Reverse(campaign.age()));
+        campaigns.sort_by_cached_key(|campaign| Reverse(campaign.creation_order()));
         campaigns
     }
 
     /// The campaign folders that still have the dated name that Breakwater gave them, newest first.
-    pub fn dated(&self) -> impl Iterator<Item = CampaignFolder> + use<> {
+    pub fn with_dated_names(&self) -> impl Iterator<Item = CampaignFolder> + use<> {
         self.all().into_iter().filter(CampaignFolder::is_dated)
     }
 
@@ -121,7 +121,7 @@ impl CampaignFolders {
 
     /// Creates the folder for a campaign that begins now, named after today's date.
     pub fn create(&self) -> anyhow::Result<CampaignFolder> {
-        self.create_at(now())
+        self.create_at(timestamp_now())
     }
 
     fn create_at(&self, time: String) -> anyhow::Result<CampaignFolder> {
@@ -172,7 +172,7 @@ impl CampaignFolder {
         DatedName::parse(self.name()).is_some()
     }
 
-    pub fn age(&self) -> CreationOrder {
+    pub fn creation_order(&self) -> CreationOrder {
         let name = DatedName::parse(self.name());
         let text = fs::read(self.path.join(CREATED)).unwrap_or_default();
         let recorded = serde_json::from_slice(&text).ok().map(|Created { time }| time);
@@ -239,7 +239,7 @@ mod tests {
             "2026-11-21.9",
             "2026-11-21",
         ];
-        assert_eq!(names(campaigns.dated()), dated);
+        assert_eq!(names(campaigns.with_dated_names()), dated);
         assert_eq!(campaigns.all().len(), 9);
     }
 

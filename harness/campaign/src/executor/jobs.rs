@@ -159,7 +159,7 @@ pub(crate) fn execute_queue(
             }
             let Some(mut job) = next_in_time(&mut waiting, limits) else { break };
             if pool.running().any(|other| job.is_alone || other.job.is_alone)
-                || !runs.disk.admits_run(root, pool.count())
+                || !runs.disk.admits_run(root, pool.outstanding_count())
             {
                 waiting.push_front(job);
                 break;
@@ -284,13 +284,13 @@ fn next_in_time(waiting: &mut VecDeque<Job>, limits: JobLimits) -> Option<Job> {
 /// Whether a run with `spec` that starts now is expected to end by `deadline`. For `is_short`, see
 /// [`Job::is_short`].
 pub fn ends_by(spec: &RunSpec, is_short: bool, deadline: Instant) -> bool {
-    Instant::now() + if is_short { SHORT_RUN } else { expected(spec) } <= deadline
+    Instant::now() + if is_short { SHORT_RUN } else { expected_duration(spec) } <= deadline
 }
 
 impl EndedJob {
     /// Checks the files that an earlier command has left of `job`. The job gets the options of that run.
     pub(crate) fn of_abandoned_run(root: &Path, mut job: Job, started: String) -> EndedJob {
-        let mut run = ChildRun::left_in(Some(root.join(RUNS).join(&job.slot)));
+        let mut run = ChildRun::from_output_folder(Some(root.join(RUNS).join(&job.slot)));
         let folder = run.folder.clone().unwrap_or_default();
         let is_checked = has_ended(&folder) && folder.join("report.html").exists();
         let check_error = complete_files(&mut run, !is_checked).err();
@@ -311,13 +311,13 @@ impl EndedJob {
 
     /// The time that the run took from the campaign's budget. A simulated run counts with at most
     /// its CPU time, because it may have been paused in favour of real runs.
-    pub fn cost(&self) -> Duration {
+    pub fn budget_used(&self) -> Duration {
         if self.job.spec.is_simulated() { self.run.took.min(self.run.cpu) } else { self.run.took }
     }
 }
 
 /// The expected wall-clock duration of a real run with `spec`.
-pub fn expected(spec: &RunSpec) -> Duration {
+pub fn expected_duration(spec: &RunSpec) -> Duration {
     spec.time_limit + OVERHEAD
 }
 

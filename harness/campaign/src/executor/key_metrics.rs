@@ -49,7 +49,7 @@ impl KeyMetrics {
     /// metric that was not measured.
     pub fn texts(self) -> [Option<String>; 4] {
         [
-            (self.due > 0).then(|| words::share(self.served, self.due)),
+            (self.due > 0).then(|| words::format_percent(self.served, self.due)),
             self.p99.map(|latency| latency.to_string()),
             self.failover.map(|outage| outage.to_string()),
             self.recovery.map(|outage| outage.to_string()),

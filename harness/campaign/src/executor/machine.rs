@@ -135,8 +135,11 @@ impl Machine {
 /// first, because their absence explains that of the others.
 fn first_missing(machine: &Capabilities, needed: &[Capability]) -> Option<MissingCapability> {
     needed.iter().find_map(|&capability| {
-        let reason =
-            format!("this machine lacks {} ({})", capability.name(), machine.missing(capability)?);
+        let reason = format!(
+            "this machine lacks {} ({})",
+            capability.name(),
+            machine.missing_reason(capability)?
+        );
         Some(MissingCapability { reason, remedy: machine.remedy(capability) })
     })
 }
@@ -144,9 +147,9 @@ fn first_missing(machine: &Capabilities, needed: &[Capability]) -> Option<Missin
 /// Tries to enter one of the loaded container images. Returns the error message if that fails.
 fn try_container() -> Option<String> {
     let image = images::loaded().pop()?;
-    let launcher = images::Container::new(&image, None).ok()?.command(Vec::new());
+    let launcher = images::Container::new(&image, None).ok()?.host_command(Vec::new());
     let finished = short_command::run(&launcher, TIMEOUT).map_err(|error| error.to_string());
-    let reason = finished.and_then(short_command::Finished::success).err()?;
+    let reason = finished.and_then(short_command::Finished::into_stdout).err()?;
     Some(format!("container images cannot be used: it {reason}"))
 }
 
@@ -159,7 +162,7 @@ fn try_simulation(out: &Path) -> anyhow::Result<Option<tracer::WorldError>> {
         folder: folder.clone(),
         program: own_process::own_binary(),
         arguments: vec!["harness".into(), "--version".into()],
-        environment: command_line::embedding()
+        environment: command_line::embedding_env_var()
             .into_iter()
             .map(|(name, value)| (name.into(), value.into()))
             .collect(),

@@ -66,7 +66,8 @@ impl Request {
 /// Deletes earlier runs in the folder `out`, and writes `spec` there as a scenario file, which preserves the seeds
 /// of the steps. Returns the options that run this file.
 pub(crate) fn through_scenario(spec: &RunSpec, about: String, out: &Path) -> io::Result<RunSpec> {
-    let created = own_files::clear(out).and_then(|()| own_files::create(out, &[scenario::FILE]));
+    let created = own_files::delete_recorded_files(out)
+        .and_then(|()| own_files::create(out, &[scenario::FILE]));
     created.map_err(io_error)?;
     let path = out.join(scenario::FILE);
     spec.to_scenario(about).write(&path).map_err(io::Error::other)?;
@@ -100,7 +101,7 @@ pub struct ChildRun {
 
 impl ChildRun {
     /// The run that a process has left in `out`. The exit code is that of its results, if it has any.
-    pub(super) fn left_in(out: Option<PathBuf>) -> ChildRun {
+    pub(super) fn from_output_folder(out: Option<PathBuf>) -> ChildRun {
         let folder = out.as_ref().and_then(|out| std::fs::canonicalize(out.join(LATEST)).ok());
         let results = folder.as_ref().and_then(|folder| recorded_run::results(folder).ok());
         ChildRun {
@@ -164,7 +165,7 @@ impl ChildRun {
     pub fn remove(&self) {
         if let Some(out) = &self.out {
             // The user may delete what cannot be deleted here.
-            let _ = own_files::clear(out);
+            let _ = own_files::delete_recorded_files(out);
         }
     }
 }
@@ -234,7 +235,7 @@ impl<'a, T> Pool<'a, T> {
     }
 
     /// The number of runs that were started and have not been returned.
-    pub(super) fn count(&self) -> usize {
+    pub(super) fn outstanding_count(&self) -> usize {
         self.started.len()
     }
 
@@ -427,7 +428,7 @@ impl<'a, T> Pool<'a, T> {
             let _ = stderr.rewind().and_then(|()| io::copy(&mut stderr, &mut io::stderr()));
             let _ = stdout.rewind().and_then(|()| io::copy(&mut stdout, &mut io::stdout()));
         }
-        let left = ChildRun::left_in(out);
+        let left = ChildRun::from_output_folder(out);
         Some((tag, ChildRun { exit: exit(status), interrupted, began_at, took, cpu, ..left }))
     }
 }

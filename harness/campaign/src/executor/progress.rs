@@ -74,7 +74,7 @@ pub(super) struct HangDetector {
 
 impl HangDetector {
     /// Records the snapshot `now`. Returns a description of the hang if the run is stuck.
-    pub(super) fn stuck(&mut self, now: ProgressSnapshot) -> Option<String> {
+    pub(super) fn detect_hang(&mut self, now: ProgressSnapshot) -> Option<String> {
         let (first, success) = self.first_and_last_success.get_or_insert((now, now));
         if now.last_success > success.last_success {
             *success = now;
@@ -101,7 +101,7 @@ mod tests {
         let mut progress = HangDetector::default();
         let mut results = samples.iter().map(|seconds| {
             let [cpu, time, last_success] = seconds.map(Duration::from_secs);
-            progress.stuck(ProgressSnapshot { cpu, time, last_success })
+            progress.detect_hang(ProgressSnapshot { cpu, time, last_success })
         });
         results.any(|result| result.is_some())
     }

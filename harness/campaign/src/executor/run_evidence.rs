@@ -48,7 +48,7 @@ impl ChildRun {
     pub fn evidence_of_history(&self, faults: FaultEffects) -> Evidence {
         let mut evidence = self.evidence();
         evidence.failures.retain(|_| self.has_results());
-        evidence.inconclusive.retain(|gap| faults.require(&gap.check));
+        evidence.inconclusive.retain(|gap| faults.requires_check(&gap.check));
         evidence
     }
 }

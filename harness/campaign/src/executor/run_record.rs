@@ -147,13 +147,13 @@ impl RunRecord {
 
     /// A title for the run, such as `invalid: register kill, seed 5`.
     pub fn title(&self) -> String {
-        format!("{}: {}, seed {}", self.exit().word(), self.case, self.seed)
+        format!("{}: {}, seed {}", self.exit().label(), self.case, self.seed)
     }
 
     /// Prints a progress line about the run. Unless the run is valid, adds its summary or the
     /// accepted finding that it hit.
-    pub fn announce(&self) {
-        let word = self.exit().word();
+    pub fn print_progress(&self) {
+        let word = self.exit().label();
         let again = if self.repetition { " (again)" } else { "" };
         let took = words::duration((self.seconds * 1e9) as u64);
         let mut line = format!("{word:<15} {}, seed {}{again}, {took}", self.case, self.seed);

@@ -16,7 +16,7 @@ use runner::run::process::overtime::EXTRA_LIMITS;
 use runner::run::simulation;
 
 use super::child_runs::{pass_on, signal_tracer};
-use super::folder::now;
+use super::folder::timestamp_now;
 use super::jobs::Job;
 use super::pool::{LATEST, OVERTIME};
 use super::progress::{HangDetector, ProgressSnapshot};
@@ -66,7 +66,7 @@ impl Running {
         Running {
             job,
             out,
-            started: now(),
+            started: timestamp_now(),
             began: Instant::now(),
             paused_at: None,
             stopped: None,
@@ -90,7 +90,8 @@ impl Running {
             ResolvedRun::resolve(self.job.spec.clone())
                 .is_ok_and(|run| !run.adapter_file().has_own_load())
         };
-        let hang = sample.and_then(|sample| Some((self.progress.stuck(sample)?, sample.time)));
+        let hang =
+            sample.and_then(|sample| Some((self.progress.detect_hang(sample)?, sample.time)));
         self.hang = hang.filter(|_| has_operations());
     }
 

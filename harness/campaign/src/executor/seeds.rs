@@ -50,9 +50,15 @@ fn first_seed(spec: &RunSpec, seed: u64) -> Option<u64> {
 /// with which a fault in `plan` finds the leader.
 fn is_prevented_by_setup(plan: &[PlannedFault], spec: &RunSpec, seed: u64) -> bool {
     plan.iter().any(|planned| planned.fault.footprint(spec.nodes.into()).needs_leader())
-        && runner::run::combined::parts(&spec.workload).filter_map(workload).any(|workload| {
-            processes::locks_out_operators(&processes::draw(seed, &spec.setup, workload.interface))
-        })
+        && runner::run::combined::workload_names(&spec.workload).filter_map(workload).any(
+            |workload| {
+                processes::locks_out_operators(&processes::draw(
+                    seed,
+                    &spec.setup,
+                    workload.interface,
+                ))
+            },
+        )
         && has_process_setup(spec)
 }
 

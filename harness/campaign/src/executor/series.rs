@@ -62,7 +62,7 @@ fn summary(tally: &Tally) -> String {
     };
     text += &format!(
         "{}: {} valid, {} invalid, {} unknown, {} not recovered, {} harness failures",
-        workloads::plural::counted(tally.total(), "run"),
+        workloads::plural::format_count(tally.total(), "run"),
         tally.count(Exit::Valid),
         tally.count(Exit::Invalid),
         tally.count(Exit::Unknown),

@@ -96,7 +96,7 @@ impl Confirmation {
         }
     }
 
-    pub fn passed(&self) -> u32 {
+    pub fn passed_count(&self) -> u32 {
         self.scenario.passed + self.search.passed
     }
 
@@ -111,7 +111,7 @@ impl Confirmation {
     /// The probability that this many runs would have passed if the defect were still there.
     pub fn chance_of_miss(&self) -> f64 {
         let Some(rate) = self.usable_rate() else {
-            return (1.0 - 1.0 / f64::from(ASSUMED_ONE_IN)).powf(self.passed().into());
+            return (1.0 - 1.0 / f64::from(ASSUMED_ONE_IN)).powf(self.passed_count().into());
         };
         // The rate is an estimate, so this is the rule of succession, not a power. The run that
         // found the defect has failed, even if no other seed did.
@@ -132,7 +132,7 @@ impl Confirmation {
     pub fn has_enough(&self) -> bool {
         !self.needs_more_injection_points()
             && self.asked.map_or(self.chance_of_miss() <= MISS_PROBABILITY_MAX, |asked| {
-                self.passed() >= asked
+                self.passed_count() >= asked
             })
     }
 
@@ -192,7 +192,7 @@ mod tests {
         assert_eq!(renamed(150).tally().exit_code(), 1);
         let removed = renamed(u32::MAX);
         assert_eq!(
-            (removed.tally().exit_code(), removed.passed(), removed.usable_rate()),
+            (removed.tally().exit_code(), removed.passed_count(), removed.usable_rate()),
             (0, 196, None)
         );
     }

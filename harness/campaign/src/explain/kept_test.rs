@@ -102,7 +102,8 @@ impl KeptTest {
     }
 
     fn of_scenario(mut scenario: Scenario, origin: PathBuf) -> KeptTest {
-        let finding = symptoms::upgraded(scenario.finding.take().unwrap_or_default(), &scenario);
+        let finding =
+            symptoms::upgrade_symptoms(scenario.finding.take().unwrap_or_default(), &scenario);
         KeptTest { scenario, finding, origin, entry: None }
     }
 

@@ -37,23 +37,23 @@ impl Oracle {
     }
 
     pub fn is_same(&self, seen: &Signature) -> bool {
-        self.wanted.iter().any(|wanted| wanted.names(seen))
+        self.wanted.iter().any(|wanted| wanted.matches_failure(seen))
     }
 
-    pub(crate) fn ask(&self, run: &Evidence) -> OracleAnswer {
+    pub(crate) fn classify_run(&self, run: &Evidence) -> OracleAnswer {
         if run.failures.iter().any(|seen| self.is_same(seen)) {
             OracleAnswer::Same
         } else if run.failures.iter().any(Signature::is_slow_start) {
             // The load never began, so the run says nothing about the wanted failure.
             OracleAnswer::NotReached("start: the cluster did not start in time".to_owned())
-        } else if let Some(other) = self.accepted.remaining(run).first() {
+        } else if let Some(other) = self.accepted.unaccepted_failures(run).first() {
             OracleAnswer::Other(other.to_string())
         } else if let Some(accepted) = run.masking_failures().next() {
             OracleAnswer::NotReached(format!(
                 "an accepted failure may hide this failure: {accepted}"
             ))
         } else if let Some(gap) =
-            run.inconclusive.iter().find(|gap| self.faults.require(&gap.check))
+            run.inconclusive.iter().find(|gap| self.faults.requires_check(&gap.check))
         {
             OracleAnswer::NotReached(format!("{}: {}", gap.check, gap.reason))
         } else {
@@ -89,13 +89,16 @@ mod tests {
     fn a_run_passes_only_if_it_could_have_failed() {
         let mut oracle = Oracle::new(vec![Signature::example(LOST)], FaultEffects::Required);
         let run = |failures| Evidence::example(&["kill"], failures);
-        assert_eq!(oracle.ask(&run(&[GAUGE, LOST])), OracleAnswer::Same);
-        assert_eq!(oracle.ask(&run(&[GAUGE])), OracleAnswer::Other("crash: gauge".to_owned()));
+        assert_eq!(oracle.classify_run(&run(&[GAUGE, LOST])), OracleAnswer::Same);
+        assert_eq!(
+            oracle.classify_run(&run(&[GAUGE])),
+            OracleAnswer::Other("crash: gauge".to_owned())
+        );
 
         oracle.accepted.entries.push(Entry::example(&["kill"], &[GAUGE, DOWN, LOST]));
-        assert_eq!(oracle.ask(&run(&[LOST])), OracleAnswer::Same);
-        assert_eq!(oracle.ask(&run(&[GAUGE])), OracleAnswer::Passed);
-        assert!(matches!(oracle.ask(&run(&[DOWN])), OracleAnswer::NotReached(_)));
+        assert_eq!(oracle.classify_run(&run(&[LOST])), OracleAnswer::Same);
+        assert_eq!(oracle.classify_run(&run(&[GAUGE])), OracleAnswer::Passed);
+        assert!(matches!(oracle.classify_run(&run(&[DOWN])), OracleAnswer::NotReached(_)));
 
         let skipped = Evidence {
             inconclusive: vec![InconclusiveCheck::new(
@@ -105,9 +108,9 @@ mod tests {
             )],
             ..run(&[])
         };
-        assert!(matches!(oracle.ask(&skipped), OracleAnswer::NotReached(_)));
+        assert!(matches!(oracle.classify_run(&skipped), OracleAnswer::NotReached(_)));
         assert_eq!(
-            Oracle { faults: FaultEffects::Optional, ..oracle }.ask(&skipped),
+            Oracle { faults: FaultEffects::Optional, ..oracle }.classify_run(&skipped),
             OracleAnswer::Passed
         );
     }

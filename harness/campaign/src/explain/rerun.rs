@@ -68,7 +68,7 @@ impl RerunOptions {
         recorded_images::pin(&info);
         // The programs that export images need the machine's libraries. The run reports a missing image.
         let _ = recorded_images::load(&info, |_| true);
-        let adapter_file = unchanged(run).ok().and_then(|spec| spec.adapter.clone());
+        let adapter_file = read_original_spec(run).ok().and_then(|spec| spec.adapter.clone());
         kept_files::restore(run, adapter_file.as_deref()).map_err(|error| {
             let folder = run.join(runner::run::records::KEPT_FILES);
             let hint = "hint: without that folder, the run uses the files of this machine";
@@ -111,13 +111,13 @@ impl RerunOptions {
 }
 
 /// The accepted findings that `shrink` and `why` ignore for the run in this folder.
-pub fn accepted(run: &Path) -> Result<Accepted, runner::usage::BadUsage> {
+pub fn accepted_findings_for(run: &Path) -> Result<Accepted, runner::usage::BadUsage> {
     AcceptedFile::default().or_beside(kept_test::adapter_file_of(run).as_deref()).read()
 }
 
 /// Reads the options of the run in this folder from its scenario file, with the current paths of its files.
-pub fn unchanged(run: &Path) -> Result<RunSpec, runner::usage::BadUsage> {
-    RunSpec::from_scenario(run.join(runner::scenario::FILE)).map(moved::followed)
+pub fn read_original_spec(run: &Path) -> Result<RunSpec, runner::usage::BadUsage> {
+    RunSpec::from_scenario(run.join(runner::scenario::FILE)).map(moved::with_current_paths)
 }
 
 #[cfg(test)]

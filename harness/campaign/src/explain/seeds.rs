@@ -52,7 +52,7 @@ pub(crate) fn ask_about_steps(
     run: &ChildRun,
     idle: &BTreeSet<usize>,
 ) -> OracleAnswer {
-    let answer = oracle.ask(&run.evidence());
+    let answer = oracle.classify_run(&run.evidence());
     let Some(folder) = run.folder.as_deref().filter(|_| answer == OracleAnswer::Passed) else {
         return answer;
     };
@@ -91,7 +91,7 @@ impl SeedSweep<'_> {
             && undecided < repeated.rate.runs + INCONCLUSIVE_SURPLUS_MAX
             && let Some(((), run)) = pool.next_in_order(&mut request)?
         {
-            let answer = self.oracle.ask(&run.evidence());
+            let answer = self.oracle.classify_run(&run.evidence());
             match answer {
                 OracleAnswer::Same | OracleAnswer::Passed => repeated.rate.runs += 1,
                 OracleAnswer::Other(_) | OracleAnswer::NotReached(_) => undecided += 1,

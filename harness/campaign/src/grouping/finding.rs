@@ -108,11 +108,11 @@ impl Finding {
 
     /// Whether the finding makes its campaign invalid, because it is neither accepted nor suspected.
     pub fn is_failure(&self) -> bool {
-        self.accepted().is_none() && !self.is_suspected
+        self.accepted_label().is_none() && !self.is_suspected
     }
 
     /// The accepted finding that suppresses all failures of this finding, if there is one.
-    pub fn accepted(&self) -> Option<&Label> {
+    pub fn accepted_label(&self) -> Option<&Label> {
         self.profile.accepted.as_ref()
     }
 
@@ -122,7 +122,7 @@ impl Finding {
     }
 
     /// The faults and settings that the failure needs. `None` unless experiments have isolated them.
-    pub fn needs(&self) -> Option<&FaultsAndSettings> {
+    pub fn required_faults_and_settings(&self) -> Option<&FaultsAndSettings> {
         self.profile.needs.as_ref()
     }
 
@@ -140,7 +140,7 @@ impl Finding {
     pub fn run_count(&self) -> u64 {
         // Two groups of one run can end up in one finding.
         let runs =
-            BTreeMap::from_iter(self.occurrences.iter().map(|it| (it.run.id, it.run.times())));
+            BTreeMap::from_iter(self.occurrences.iter().map(|it| (it.run.id, it.run.run_count())));
         runs.values().sum()
     }
 
@@ -165,7 +165,8 @@ impl Finding {
     pub(crate) fn can_be_accepted(&self) -> bool {
         let had = &self.smallest.run.evidence.conditions.had;
         !self.signature().is_silent_crash()
-            && (!self.signature().is_whole_check() || !self.needs().unwrap_or(had).is_empty())
+            && (!self.signature().is_whole_check()
+                || !self.required_faults_and_settings().unwrap_or(had).is_empty())
     }
 
     /// Whether experiments and `shrink` can work on the finding.
@@ -214,10 +215,10 @@ impl Finding {
     /// For example `needs a restart`, or `seen with a kill and a pause` until that is known. `None` if the finding has no files to experiment with.
     pub(crate) fn describe_trigger(&self) -> Option<String> {
         let settings = || Vec::from_iter(self.common_settings());
-        self.example.run.folder.as_ref().map(|_| match self.needs() {
+        self.example.run.folder.as_ref().map(|_| match self.required_faults_and_settings() {
             Some(needs) => format!("needs {needs}"),
             None if self.signature().check == START && !settings().is_empty() => {
-                format!("occurred with {}", words::list(&settings()))
+                format!("occurred with {}", words::join_with_and(&settings()))
             }
             None => {
                 let kinds = Vec::from_iter(
@@ -230,7 +231,7 @@ impl Finding {
 
     /// For example `in 4 runs, and in 3 of 3 repetitions`.
     pub(crate) fn describe_frequency(&self) -> String {
-        let runs = format!("in {}", words::counted(self.run_count(), "run"));
+        let runs = format!("in {}", words::format_count(self.run_count(), "run"));
         match self.repetitions {
             Rate { runs: 0, .. } => runs,
             Rate { failed, runs: all } => format!("{runs}, and in {failed} of {all} repetitions"),
@@ -246,7 +247,7 @@ impl Finding {
                 "A busy wait never ends in simulation".to_owned()
             }
             [] => return None,
-            _ => format!("The simulator does not support {}", words::list(&calls)),
+            _ => format!("The simulator does not support {}", words::join_with_and(&calls)),
         };
         let real = self.in_real_world;
         let in_real_world = match real.runs {
@@ -322,7 +323,7 @@ fn other_failures(
     }
     let others =
         folders.into_iter().map(|(signature, folder)| (signature.in_any_workload(), folder));
-    let others = others.filter(|(signature, _)| !signature.names(primary));
+    let others = others.filter(|(signature, _)| !signature.matches_failure(primary));
     let imported = explanation
         .imported_failures
         .iter()

@@ -93,7 +93,7 @@ fn is_form_of_staleness(signature: &Signature) -> bool {
 fn is_logged_after_crash(line: &Failure, crash: &Failure) -> bool {
     line.node == crash.node
         && line.signature.location.is_none()
-        && line.ended().is_none()
+        && line.exit_status().is_none()
         && crash.exit.is_some()
         && crash.log_offset.is_some()
         && line.log_offset > crash.log_offset
@@ -115,7 +115,7 @@ impl FailureGroup {
             [own, crash].iter().all(|it| it.signature.check == CRASH)
                 && own.node == crash.node
                 && own.signature.name.is_some() != crash.signature.name.is_some()
-                && own.ended() == crash.ended()
+                && own.exit_status() == crash.exit_status()
         })
     }
 
@@ -125,7 +125,7 @@ impl FailureGroup {
         match other.check.as_str() {
             CRASH => other.message.is_some() && *lead == Signature { ended: None, ..other.clone() },
             RECOVERY if other.follows_exit() => {
-                self.failures().any(|own| own.ended() == other.ended.as_ref())
+                self.failures().any(|own| own.exit_status() == other.ended.as_ref())
             }
             RECOVERY => lead.check == RECOVERY,
             // Broken consensus shows in the logs, in the status and in the history of the same run.

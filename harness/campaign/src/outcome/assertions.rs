@@ -45,7 +45,7 @@ impl AssertionCount {
             [0, 0] => "never evaluated".to_owned(),
             [held, failed] => format!(
                 "true in {}, false in {}",
-                words::counted(held, "run"),
+                words::format_count(held, "run"),
                 words::count(failed)
             ),
         }
@@ -108,7 +108,7 @@ impl AssertionCounts {
     }
 
     /// For example `3 of 4 reached`. `None` if the system has no assertions.
-    pub(crate) fn totals(&self) -> Option<String> {
+    pub(crate) fn totals_text(&self) -> Option<String> {
         let reached = self.0.values().filter(|count| count.is_reached).count();
         let required = self.0.values().filter(|count| !count.is_optional).count();
         (!self.0.is_empty()).then(|| format!("{reached} of {required} reached"))

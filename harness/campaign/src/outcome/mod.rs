@@ -174,7 +174,7 @@ impl RunOutcome {
     }
 
     /// The number of runs that this outcome stands for: 1, unless it was imported.
-    pub fn times(&self) -> u64 {
+    pub fn run_count(&self) -> u64 {
         match self.purpose {
             RunPurpose::Imported { times, .. } => times,
             _ => 1,

@@ -24,7 +24,7 @@ pub(crate) fn test_status(items: &[&Item]) -> TestCaseStatus {
         item.detail.iter().chain(&item.reasons).cloned().chain(command)
     });
     status
-        .set_type(if matches!(kind, ItemKind::Regression(_)) { "regression" } else { exit.word() })
+        .set_type(if matches!(kind, ItemKind::Regression(_)) { "regression" } else { exit.label() })
         .set_message(Vec::from_iter(items.iter().map(|item| item.title.as_str())).join("; "))
         .set_description(Vec::from_iter(lines).join("\n"));
     status

@@ -22,10 +22,10 @@ pub(crate) fn describe_changes(before: &[Finding], after: &[Finding], root: &Pat
         // A finding that only experiments have shown may move from one of their runs to another.
         let count_alike = |all: &[Finding]| {
             all.iter()
-                .filter(|it| it.signature() == finding.signature() && it.accepted().is_none())
+                .filter(|it| it.signature() == finding.signature() && it.accepted_label().is_none())
                 .count()
         };
-        let line = match (earlier.len(), finding.accepted()) {
+        let line = match (earlier.len(), finding.accepted_label()) {
             (0, Some(label)) => format!("accepted, after {took}: {label}"),
             (0, None) if count_alike(after) > count_alike(before) => {
                 let page = root.join(finding_file(number, "html"));
@@ -33,7 +33,7 @@ pub(crate) fn describe_changes(before: &[Finding], after: &[Finding], root: &Pat
             }
             (2.., None) => format!(
                 "findings {} are one defect, and are now finding {number}",
-                words::list(&earlier)
+                words::join_with_and(&earlier)
             ),
             _ => continue,
         };

@@ -30,7 +30,7 @@ pub fn table(label: &str, headings: &[&str], rows: impl IntoIterator<Item = Mark
 }
 
 /// A symbol for each verdict, so that the meaning does not depend on colour.
-pub fn sign(verdict: Verdict) -> &'static str {
+pub fn verdict_symbol(verdict: Verdict) -> &'static str {
     match verdict {
         Verdict::Valid => "✓",
         Verdict::Unknown => "?",

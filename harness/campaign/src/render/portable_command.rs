@@ -18,7 +18,7 @@ pub(crate) fn of_scenario(mut scenario: Scenario) -> String {
 }
 
 /// Replaces the working directory in all paths of `command` with `./`.
-pub fn relative(command: &str) -> String {
+pub fn relativize_paths(command: &str) -> String {
     relative_to(&std::env::current_dir().unwrap_or_else(|_| "/".into()), command)
 }
 
@@ -34,7 +34,7 @@ pub fn with_file(arguments: &str, text: &str) -> String {
     let lines =
         text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
     let lines = Vec::from_iter(lines.map(|line| quoted(line.as_ref()))).join(" ");
-    let run = relative(&with_arguments(&[format!("{arguments} {FILE}")]));
+    let run = relativize_paths(&with_arguments(&[format!("{arguments} {FILE}")]));
     format!("printf '%s\\n' {lines} >{FILE} && {run}")
 }
 

@@ -11,7 +11,7 @@ use runner::run::command_line;
 
 use crate::evaluation::{Evaluation, FailureAge, Item, ItemKind, Note, Novelty, finding_file};
 use crate::render::markdown::{JobSummary, escaped};
-use crate::render::page::{encode_path, sign};
+use crate::render::page::{encode_path, verdict_symbol};
 
 /// The environment variable with the address at which the output of `site` is published. If it is set,
 /// the links in `summary.md` point there.
@@ -40,7 +40,7 @@ impl Item {
             (_, Some(Novelty::Ongoing)) => "ongoing",
             (_, Some(Novelty::Gone)) => "not seen",
             (_, Some(Novelty::NotRun)) => "not run",
-            (_, None) => self.exit.word(),
+            (_, None) => self.exit.label(),
         }
     }
 
@@ -138,7 +138,7 @@ impl Item {
         let tone =
             if self.exit == Exit::NotRecovered { Exit::Invalid } else { self.exit }.verdict();
         let is_gone = self.age.as_ref().is_some_and(|age| age.status == Novelty::Gone);
-        html! { tr class=[(self.fails() || is_gone).then(|| verdict_class(tone))] {
+        html! { tr class=[(self.is_failing() || is_gone).then(|| verdict_class(tone))] {
             td { span.cell-verdict { (self.state()) } }
             td.what {
                 strong { @match &self.page { Some(page) => a href=(page) { (self.title) }, None => (self.title), } }
@@ -207,7 +207,7 @@ impl Evaluation {
     /// The content of `summary.md` for the campaign in `folder`.
     pub(crate) fn markdown(&self, title: &str, totals: &str, folder: &Path) -> JobSummary {
         let mut summary =
-            JobSummary::new(&format!("{} {title}", sign(self.tally().exit().verdict())));
+            JobSummary::new(&format!("{} {title}", verdict_symbol(self.tally().exit().verdict())));
         summary.paragraph(&format!("{}.", self.verdict_sentence()));
         let site = std::env::var(SITE_URL).ok().filter(|site| !site.is_empty());
         let campaign = folder
@@ -245,7 +245,7 @@ impl Evaluation {
         let verdict = self.tally().exit().verdict();
         html! {
             header class={ "hero " (verdict_class(verdict)) } {
-                div.verdict { (verdict_mark(verdict)) h1 { (words::sentence(headline)) span.what { (subject) } } }
+                div.verdict { (verdict_mark(verdict)) h1 { (words::capitalise(headline)) span.what { (subject) } } }
             }
             @if !self.items.is_empty() {
                 section #failures {

@@ -105,7 +105,7 @@ fn conclusion(answers: &[OracleAnswer]) -> Option<String> {
         }
         _ => format!(
             "its scenario no longer fails in {}; if `confirm` agrees, delete the entry",
-            words::counted(passed, "run")
+            words::format_count(passed, "run")
         ),
     })
 }

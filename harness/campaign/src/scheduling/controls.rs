@@ -8,7 +8,7 @@ use runner::run::spec::random_seed;
 use systems::Adapter;
 
 use super::read_outcome::{FinishedRun, read_outcome};
-use super::started::{dismiss, note_start};
+use super::started::{note_start, remove_note};
 use super::{Driver, RunPlan};
 use crate::evaluation::controls::{has_passed, title};
 use crate::executor::controls::{self, Control};
@@ -60,10 +60,10 @@ impl Driver<'_> {
         let plan = note_start(&root, &mut job, plan)?;
         let out = root.join(RUNS).join(job.slot);
         let Some(child) = controls::execute(self.runs, &spec, &out)? else {
-            dismiss(&out)?;
+            remove_note(&out)?;
             return Ok((Observed::NotMade { reason: "stopped".to_owned() }, true));
         };
-        let (observed, evidence) = (child.observed(), &child.evidence());
+        let (observed, evidence) = (child.control_result(), &child.evidence());
         let has_failed = !evidence.failures.is_empty();
         if has_failed {
             let run = FinishedRun {
@@ -75,7 +75,7 @@ impl Driver<'_> {
             };
             self.record(vec![read_outcome(&root, plan, &run)]);
         } else if observed.has_failed() {
-            dismiss(&out)?;
+            remove_note(&out)?;
         } else {
             child.remove();
         }

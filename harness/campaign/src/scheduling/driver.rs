@@ -16,7 +16,7 @@ use crate::evaluation::{Campaign, Evaluation};
 use crate::executor::child_runs::ChildRuns;
 use crate::executor::folder::RUNS;
 use crate::executor::jobs::{
-    EndedJob, Job, JobLimits, JobQueue, RETRIES_MAX, execute_queue, expected,
+    EndedJob, Job, JobLimits, JobQueue, RETRIES_MAX, execute_queue, expected_duration,
 };
 use crate::executor::node_data;
 use crate::explain::isolate::ExperimentSpace;
@@ -210,7 +210,7 @@ impl<'a> Driver<'a> {
             (self.announce)(&news);
         }
         // A folder that cannot be deleted does no harm, and the user can delete it.
-        self.unneeded.drain(..).for_each(|slot| drop(own_files::clear(&slot)));
+        self.unneeded.drain(..).for_each(|slot| drop(own_files::delete_recorded_files(&slot)));
         Ok(())
     }
 
@@ -257,7 +257,7 @@ impl<'a> Driver<'a> {
         ended: &EndedJob,
     ) -> anyhow::Result<()> {
         let EndedJob { job, run: child, record, evidence, is_late, .. } = ended;
-        self.longest_run = self.longest_run.max(expected(&job.spec));
+        self.longest_run = self.longest_run.max(expected_duration(&job.spec));
         let finished = FinishedRun {
             spec: &job.spec,
             child,

@@ -111,9 +111,10 @@ impl Driver<'_> {
                 match (pass.work)(self, finding, time) {
                     Ok(explanation) => self.recorder.record_explanation(explanation),
                     // The finding counts whether or not it can be explained.
-                    Err(error) => {
-                        output::note(&format!("warning: {}", output::chain(error.as_ref())))
-                    }
+                    Err(error) => output::note(&format!(
+                        "warning: {}",
+                        output::format_error_chain(error.as_ref())
+                    )),
                 }
                 // The pass has put its runs below the folder of the run that it explains.
                 node_data::make_sparse(&self.smallest_run(finding));
@@ -139,7 +140,7 @@ impl Driver<'_> {
         let target = ShrinkTarget {
             failures: vec![finding.signature().in_any_workload()],
             accepted: self.recorder.campaign.accepted.clone(),
-            needs: finding.needs().cloned().unwrap_or_default(),
+            needs: finding.required_faults_and_settings().cloned().unwrap_or_default(),
         };
         let shrunk = shrink::shrink_finding(self.runs, &spec, &target)?;
         let (folder, stage) = match shrunk.is_complete {
@@ -185,7 +186,7 @@ impl Driver<'_> {
         let added = sweep.repeat(self.runs, is_measured)?.rate;
         rate.failed += added.failed;
         rate.runs += added.runs;
-        own_files::clear(folder)?;
+        own_files::delete_recorded_files(folder)?;
         Ok(Explanation {
             rate: Some(rate).filter(|rate| rate.runs > 0),
             ..finding.explanation.clone()

@@ -188,7 +188,7 @@ impl FollowUps {
             finding.repetitions.failed < needed
                 && finding.repetitions.runs < REPETITIONS_MAX
                 && finding.signature().check != START
-                && finding.accepted().is_none()
+                && finding.accepted_label().is_none()
                 && run.generated.is_some()
                 && !self.being_repeated.contains(&run.id)
         };
@@ -236,7 +236,7 @@ impl FollowUps {
             return false;
         };
         self.open.iter_mut().find(|it| it.explanation.about == about).is_some_and(|open| {
-            open.spent += ended.cost();
+            open.spent += ended.budget_used();
             open.isolation.record(
                 experiment,
                 &ended.evidence,
@@ -293,7 +293,7 @@ impl FollowUps {
             let slot = self.root.join(RUNS).join(name);
             if !slot.join(LATEST).exists() {
                 // A folder that cannot be deleted does no harm, and the user can delete it.
-                let _ = own_files::clear(&slot);
+                let _ = own_files::delete_recorded_files(&slot);
             }
         }
     }
@@ -332,7 +332,7 @@ impl FollowUps {
                 && !recorder.needs_files_in(&format!("{RUNS}/{slot}"))
             {
                 // A folder that cannot be deleted does no harm, and the user can delete it.
-                let _ = own_files::clear(&self.root.join(RUNS).join(slot));
+                let _ = own_files::delete_recorded_files(&self.root.join(RUNS).join(slot));
             }
         }
     }

@@ -36,7 +36,7 @@ pub(crate) use self::controls::ControlGroup;
 pub(crate) use self::driver::{DECIDING_MIN, Driver, EXPLAINING_MIN, GRACE};
 pub(crate) use self::follow_ups::{Deadlines, DueRepetition, FollowUps};
 pub(crate) use self::read_outcome::{FinishedRun, read_failures, read_outcome};
-pub(crate) use self::started::{dismiss, note_start};
+pub(crate) use self::started::{note_start, remove_note};
 pub use self::{follow_ups::CONFIRMATIONS, recorder::KEPT_RUNS};
 use crate::evaluation::{Campaign, Evaluation, RunStatus};
 use crate::executor::jobs::{EndedJob, Job};

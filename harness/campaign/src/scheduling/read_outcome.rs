@@ -72,7 +72,7 @@ pub(crate) fn read_outcome(root: &Path, plan: RunPlan, run: &FinishedRun<'_>) ->
         outcome.command = folder.filter(|_| !is_short).map_or_else(own_command, scenario_command);
         // A fresh checkout lacks the campaign's folder, and so any scenario file in it.
         let is_portable = run.spec.scenario.as_ref().is_none_or(|file| !file.starts_with(root));
-        let of_options = is_portable.then(|| portable_command::relative(&own_command()));
+        let of_options = is_portable.then(|| portable_command::relativize_paths(&own_command()));
         let of_scenario =
             folder.and_then(|folder| portable_scenario_command(folder, &primary.signature));
         outcome.portable_command =
@@ -80,7 +80,7 @@ pub(crate) fn read_outcome(root: &Path, plan: RunPlan, run: &FinishedRun<'_>) ->
         outcome.generated = plan.generated.map(Box::new);
         outcome.cpu_seconds = Some(runner::host::cpu_time().as_secs_f64());
     } else if !outcome.evidence.inconclusive.is_empty() {
-        outcome.portable_command = portable_command::relative(&own_command());
+        outcome.portable_command = portable_command::relativize_paths(&own_command());
     }
     outcome
 }
@@ -98,7 +98,7 @@ pub(super) fn read_smaller_run(
     Some(RunOutcome {
         id: RunId::random(),
         seed: recorded_run::info(&folder).map_or(0, |info| info.seed),
-        is_simulated: repetition::ended(&folder).is_some(),
+        is_simulated: repetition::read_simulation_end(&folder).is_some(),
         failures: vec![describe(
             &folder,
             &failure,
@@ -123,13 +123,13 @@ fn evidence(run: &FinishedRun<'_>, required: &RequiredFaults, faults: &[FaultRec
         RequiredFaults::All | RequiredFaults::CrashAt(_) => FaultEffects::Required,
     };
     let mut evidence = run.evidence.clone();
-    evidence.inconclusive.retain(|it| effects.require(&it.check));
+    evidence.inconclusive.retain(|it| effects.requires_check(&it.check));
     // A run that was refused has written no files, but still counts as an attempt for its workloads.
     if evidence.conditions.workloads.is_empty() {
         evidence
             .conditions
             .workloads
-            .extend(combined::parts(&run.spec.workload).map(str::to_owned));
+            .extend(combined::workload_names(&run.spec.workload).map(str::to_owned));
     }
     evidence
 }
@@ -171,7 +171,7 @@ pub(crate) fn read_failures(
 fn describe(folder: &Path, failure: &Failure, faults: &[FaultRecord]) -> RunFailure {
     let check = &failure.signature.check;
     let can_stop_early =
-        failure.signature.workload.is_some() && repetition::ended(folder).is_some();
+        failure.signature.workload.is_some() && repetition::read_simulation_end(folder).is_some();
     let end = failure.span.as_ref().filter(|_| can_stop_early).map(|span| span.end);
     RunFailure {
         title: title::of(failure, faults),

@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Driver, PlannedRun, RunPlan, RunSource};
 use crate::executor::file_tree::{entries, remove_file};
-use crate::executor::folder::{RUNS, now};
+use crate::executor::folder::{RUNS, timestamp_now};
 use crate::executor::jobs::{EndedJob, Job};
 use crate::executor::pool::through_scenario;
 use crate::outcome::{RunId, RunPurpose};
@@ -47,7 +47,7 @@ pub(crate) fn note_start(root: &Path, job: &mut Job, plan: RunPlan) -> anyhow::R
         job.slot += "+";
     }
     let note = StartNote {
-        started: now(),
+        started: timestamp_now(),
         name: job.name.clone(),
         seed: job.seed,
         slot: job.slot.clone(),
@@ -68,7 +68,7 @@ pub(super) fn note_failure(slot: &Path) {
 }
 
 /// Removes the note from the folder `slot`, so that no later command looks at the run again.
-pub(crate) fn dismiss(slot: &Path) -> anyhow::Result<()> {
+pub(crate) fn remove_note(slot: &Path) -> anyhow::Result<()> {
     [STARTED, FAILED].iter().try_for_each(|name| remove_file(&slot.join(name)))
 }
 
@@ -98,7 +98,7 @@ impl Driver<'_> {
         let mut abandoned = notes(&root);
         abandoned.retain(|(_, note)| note.plan.id.is_some_and(|id| !known.contains(&id)));
         if !abandoned.is_empty() {
-            let runs = words::counted(abandoned.len() as u64, "run");
+            let runs = words::format_count(abandoned.len() as u64, "run");
             output::note(&format!("checking {runs} left by an interrupted command"));
         }
         for (folder, StartNote { started, name, seed, slot, is_repetition, plan }) in abandoned {
@@ -150,6 +150,6 @@ impl Driver<'_> {
 
     /// Removes the notes of all runs, so that the next command in this folder starts afresh.
     pub(crate) fn dismiss_all_runs(root: &Path) -> anyhow::Result<()> {
-        notes(root).iter().try_for_each(|(slot, _)| dismiss(slot))
+        notes(root).iter().try_for_each(|(slot, _)| remove_note(slot))
     }
 }

@@ -19,7 +19,7 @@ pub struct StoredSearch {
 }
 
 /// The searches among these campaign folders. A state file that cannot be read gives a warning.
-pub fn searches(
+pub fn load_searches(
     nights: impl IntoIterator<Item = CampaignFolder>,
 ) -> impl Iterator<Item = StoredSearch> {
     nights.into_iter().filter_map(|night| {
@@ -31,10 +31,11 @@ pub fn searches(
 pub(super) fn compare(state: &mut State, folder: &Path, nights: &CampaignFolders) {
     let own = CampaignFolder { path: folder.to_owned() };
     // The number of a shard's folder says nothing about the merged nights.
-    let is_earlier =
-        |night: &CampaignFolder| folder.parent() != Some(nights.path()) || night.age() < own.age();
-    let earlier =
-        searches(nights.dated().filter(is_earlier)).filter(|it| it.state.has_system_of(state));
+    let is_earlier = |night: &CampaignFolder| {
+        folder.parent() != Some(nights.path()) || night.creation_order() < own.creation_order()
+    };
+    let earlier = load_searches(nights.with_dated_names().filter(is_earlier))
+        .filter(|it| it.state.has_system_of(state));
     let earlier = Vec::from_iter(earlier.take(COMPARED_MAX));
     state
         .campaign
@@ -42,7 +43,7 @@ pub(super) fn compare(state: &mut State, folder: &Path, nights: &CampaignFolders
 }
 
 /// The fault plans of the store's simulation that the search in this folder has written.
-pub(super) fn plans(search: &Path) -> Vec<PathBuf> {
+pub(super) fn fault_plan_files(search: &Path) -> Vec<PathBuf> {
     let files = own_files::of_campaign(search).into_iter().map(|file| file.path());
     let is_plan = |file: &PathBuf| {
         file.parent() == Some(search) && file.extension().is_some_and(|it| it == "toml")
@@ -56,7 +57,7 @@ pub fn prune(nights: &CampaignFolders, retention: &Retention) -> anyhow::Result<
     let mut pruned = Pruned::default();
     let mut counts = BTreeMap::new();
     for StoredSearch { night, state } in
-        searches(nights.dated().filter(|_| nights.group() == GROUP))
+        load_searches(nights.with_dated_names().filter(|_| nights.group() == GROUP))
     {
         let count: &mut usize =
             counts.entry((state.system, state.adapter, state.settings)).or_default();
@@ -74,7 +75,7 @@ pub fn export(
     site: &CampaignFolders,
 ) -> anyhow::Result<Vec<ExportedCampaign>> {
     let mut nights = Vec::new();
-    for StoredSearch { night, state } in searches(folder.all()) {
+    for StoredSearch { night, state } in load_searches(folder.all()) {
         exported::copy_pages(&night.path, &site.campaign(night.name()).path)?;
         let evaluation = state.evaluate();
         let runs = evaluation.linked_folders();
@@ -82,10 +83,10 @@ pub fn export(
         let kept = kept.filter(|run| night.path.join(run).exists());
         nights.push(ExportedCampaign {
             name: night.name().to_owned(),
-            age: night.age(),
+            age: night.creation_order(),
             exit: evaluation.tally().exit(),
             word: verdict_words(&evaluation),
-            totals: format!("Runs of {}: {}", state.system, state.effort(&evaluation.counts)),
+            totals: format!("Runs of {}: {}", state.system, state.effort_text(&evaluation.counts)),
             job_url: evaluation.job.url.clone(),
             failures: evaluation.failing_items().map(|item| item.title.clone()).collect(),
             further_runs: kept.map(str::to_owned).filter(|run| !runs.contains(run)).collect(),

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
 
-use logs::pattern::pattern;
+use logs::pattern::strip_numbers;
 use report::recorded_run::RecordedRun;
 
 /// Maximum number of bytes that are read from the log of a node.
@@ -14,10 +14,10 @@ pub(super) const WOULD_ACT: &str = "planted bug would act";
 
 /// The coverage states of a run: kinds of log line, responses to each kind of operation, and role changes under each
 /// kind of fault. Only the logs are read from `folder`.
-pub(super) fn behaviour(folder: &Path, run: &RecordedRun) -> BTreeSet<String> {
+pub(super) fn coverage_states(folder: &Path, run: &RecordedRun) -> BTreeSet<String> {
     let mut seen = BTreeSet::new();
     for event in &run.events {
-        let error = event.error.as_deref().map_or_else(String::new, pattern);
+        let error = event.error.as_deref().map_or_else(String::new, strip_numbers);
         seen.insert(format!("answer {} {:?} {error}", event.f, event.kind));
     }
     for pair in run.facts.roles.windows(2) {
@@ -36,7 +36,9 @@ pub(super) fn behaviour(folder: &Path, run: &RecordedRun) -> BTreeSet<String> {
     let nodes = std::fs::read_dir(folder.join("nodes")).into_iter().flatten().flatten();
     for log in nodes.filter_map(|node| std::fs::File::open(node.path().join("log")).ok()) {
         let lines = BufReader::new(log.take(LOG_MAX)).split(b'\n').map_while(Result::ok);
-        seen.extend(lines.map(|line| format!("log {}", pattern(&String::from_utf8_lossy(&line)))));
+        seen.extend(
+            lines.map(|line| format!("log {}", strip_numbers(&String::from_utf8_lossy(&line)))),
+        );
     }
     seen
 }

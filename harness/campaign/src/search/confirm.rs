@@ -141,12 +141,12 @@ impl Confirmer<'_> {
 
     fn add(&mut self, EndedJob { run, record, evidence, .. }: &EndedJob) {
         let Question { oracle, finding, spec, .. } = self.question;
-        let started = self.search.ended(&record.case);
+        let started = self.search.record_job_end(&record.case);
         let source = if started.is_some() { RunOrigin::Search } else { RunOrigin::Scenario };
         let known =
             finding.needs.as_ref().or(finding.had.as_ref()).map(|needs| needs.faults.clone());
         let needed = known.unwrap_or_else(|| spec.steps.iter().filter_map(Step::class).collect());
-        let answer = match oracle.ask(evidence) {
+        let answer = match oracle.classify_run(evidence) {
             _ if source == RunOrigin::Scenario => ask_about_steps(oracle, run, &finding.idle_steps),
             OracleAnswer::Passed if !evidence.conditions.had.meet_faults(&needed) => {
                 OracleAnswer::NotReached(

@@ -111,7 +111,7 @@ impl Corpus {
         self.outages += u64::from(started.chain.has_outage);
         self.kinds_tried_alone.extend(started.chain.only_kind.map(str::to_owned));
         self.survey = started.chain.survey.unwrap_or(self.survey);
-        self.pairs.add_planned(&started.chosen());
+        self.pairs.add_planned(&started.freely_chosen_switches());
         for attempt in &started.chain.attempts {
             self.sites.count_try(&attempt.site, attempt.window);
         }
@@ -147,8 +147,8 @@ impl Corpus {
             new += self.function_coverage.add(observed).div_ceil(FUNCTIONS_IN_BEHAVIOUR);
         }
         // Windows have a light load, under which the regular sites of a heavy load would stay away.
-        let is_heavy =
-            started.switches.contains(&Kind::Load.named(HEAVY_LOAD)) && !space.names("rate");
+        let is_heavy = started.switches.contains(&Kind::Load.named(HEAVY_LOAD))
+            && !space.has_values_for("rate");
         if trial.spec.episodes && !has_failed_node && !is_heavy {
             let options = space.system_options(&with_setup_of(trial, run).spec);
             let delay = run.faults.iter().map(postponement).max().unwrap_or_default();
@@ -206,8 +206,8 @@ impl Corpus {
         if !failures.is_empty() {
             return;
         }
-        let mut acted =
-            &(&had & &started.chosen()) - &load::idle_operations(space, &trial.spec, &run.events);
+        let mut acted = &(&had & &started.freely_chosen_switches())
+            - &load::idle_operations(space, &trial.spec, &run.events);
         // The logs of most systems do not tell.
         if !has_installed_snapshot && self.coverage.has_seen_installation {
             acted.remove(&catch_up);
@@ -231,7 +231,7 @@ impl Corpus {
     }
 
     /// Occasionally picks a run to mutate, among those that reached a new assertion and satisfy `fits`.
-    pub(super) fn parent(
+    pub(super) fn pick_case_to_mutate(
         &mut self,
         fits: impl Fn(&GeneratedCase) -> bool,
         rng: &mut ChaCha8Rng,

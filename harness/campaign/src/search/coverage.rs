@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use nemesis::record::{FaultOutcome, FaultRecord};
 use nemesis::sequence::NEVER_DUE;
 use platform::NodeId;
-use report::results::{RoleSample, elections};
+use report::results::{RoleSample, election_times};
 use report::words;
 use runner::run::combined;
 use serde::{Deserialize, Serialize};
@@ -94,17 +94,17 @@ impl Coverage {
         let span = |fault: &FaultRecord| {
             fault.installed_time.unwrap_or(0)..fault.healed_time.unwrap_or(u64::MAX)
         };
-        let elections = elections(roles);
+        let elections = election_times(roles);
         self.elections += elections.len() as u64;
         let mut all_roles = roles.iter().flat_map(|sample| sample.nodes.values());
-        self.has_seen_leader |= all_roles.any(|node| node.leads());
+        self.has_seen_leader |= all_roles.any(|node| node.is_leader());
         let elections = elections.into_iter().map(|time| (time, ELECTION));
         let installations = installed.iter().map(|&(time, _)| (time, INSTALLATION));
         let events: Vec<(u64, &str)> = elections.chain(installations).collect();
         for fault in with(FaultOutcome::Installed) {
             let met = self.met.entry(fault.kind.clone()).or_default();
             let own = span(fault);
-            met.extend(combined::parts(workload).map(str::to_owned));
+            met.extend(combined::workload_names(workload).map(str::to_owned));
             if OUTAGES.contains(&fault.kind.as_str()) && fault.healed_time.is_some() {
                 self.longest_outage = self.longest_outage.max(own.end.saturating_sub(own.start));
             }
@@ -122,7 +122,7 @@ impl Coverage {
         self.windows
             .entry(window)
             .or_default()
-            .extend(combined::parts(workload).map(str::to_owned));
+            .extend(combined::workload_names(workload).map(str::to_owned));
     }
 
     pub(super) fn has_met_window(&self, window: Window, workload: &str) -> bool {
@@ -155,12 +155,12 @@ impl Coverage {
 
     /// The fault counts as text, such as `400 scheduled, of which 3 were skipped and 9 waited for an event that never
     /// came`.
-    pub(super) fn totals(&self) -> Option<String> {
+    pub(super) fn totals_text(&self) -> Option<String> {
         let [due, skipped, missed] =
             [self.counts.due, self.counts.skipped, self.counts.missed_events].map(words::count);
         let changes = self
             .has_seen_leader
-            .then(|| format!("; {}", words::counted(self.elections, "leader change")));
+            .then(|| format!("; {}", words::format_count(self.elections, "leader change")));
         let were = if self.counts.skipped == 1 { "was" } else { "were" };
         let unconfirmed = match self.counts.unconfirmed {
             0 => String::new(),

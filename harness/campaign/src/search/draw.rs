@@ -97,7 +97,7 @@ impl<'a> Draw<'a> {
     /// Generates a run. If it would probably end in a known failure, it is generated again with the same random
     /// numbers, but without one of the switches suspected of causing that failure.
     pub(super) fn run(&self, rng: &mut ChaCha8Rng) -> Started {
-        let avoided = self.corpus.steering.avoided(rng);
+        let avoided = self.corpus.steering.switch_sets_to_avoid(rng);
         let purpose = self.purpose(rng);
         let numbers: u64 = rng.random();
         let without = |left_out: &Switches| {
@@ -184,7 +184,7 @@ impl<'a> Draw<'a> {
         };
         let start = if world == World::Real { corpus.measured.start() } else { Duration::ZERO };
         let length = match purpose {
-            Purpose::Storm(_) => storms::length(failover),
+            Purpose::Storm(_) => storms::storm_duration(failover),
             Purpose::Minority(limit) => chain::minority::length(limit) * MINORITY_FAULTS,
             _ => size.length.max((failover + start) * SLOW_FACTOR),
         };
@@ -204,7 +204,7 @@ impl<'a> Draw<'a> {
             }
             _ => {}
         }
-        trial.fit(space);
+        trial.remove_unfit_choices(space);
 
         let outline = ScheduleInputs {
             space,
@@ -219,7 +219,7 @@ impl<'a> Draw<'a> {
         };
         let mut chain = chain::draw(&mut trial, &outline, rng);
         let techniques = [
-            (Technique::Workloads, combined::parts(&trial.spec.workload).count() > 1),
+            (Technique::Workloads, combined::workload_names(&trial.spec.workload).count() > 1),
             (Technique::Storms, chain.is_storm),
             (Technique::Windows, !chain.attempts.is_empty()),
             (Technique::FiveNodes, chain.is_storm && space.nodes(&trial.spec) > 3),
@@ -227,7 +227,7 @@ impl<'a> Draw<'a> {
         chain
             .techniques
             .extend(techniques.iter().filter_map(|(it, is_used)| is_used.then_some(*it)));
-        if !space.names("recovery-limit") {
+        if !space.has_values_for("recovery-limit") {
             trial.spec.recovery_limit = self.recovery_limit(&trial.spec);
             trial.spec.election_limit =
                 self.corpus.measured.election_limit(trial.spec.recovery_limit);
@@ -320,9 +320,9 @@ impl<'a> Draw<'a> {
             Some(_) if self.plan.space.nodes_max() >= 3 && rng.random_ratio(1, 5) => {
                 Purpose::CatchUp
             }
-            Some(sites) if rng.random_ratio(2, 3) => {
-                sites.draw(&Window::ALL, |_, _| true, rng).map_or(Purpose::Broad, Purpose::Windows)
-            }
+            Some(sites) if rng.random_ratio(2, 3) => sites
+                .pick_targeted_fault(&Window::ALL, |_, _| true, rng)
+                .map_or(Purpose::Broad, Purpose::Windows),
             _ => Purpose::Broad,
         }
     }
@@ -374,7 +374,9 @@ impl<'a> Draw<'a> {
             && plan.has(Technique::Workloads)
             && !matches!(purpose, Purpose::OneKind(_) | Purpose::Survey(_) | Purpose::Verdict);
         let local_reads = &space.adapter_file.hunt().local_reads;
-        if combined::parts(&spec.workload).any(|part| local_reads.iter().any(|name| name == part)) {
+        if combined::workload_names(&spec.workload)
+            .any(|part| local_reads.iter().any(|name| name == part))
+        {
             spec.read_mode = ReadMode::Local;
         }
         if world == World::Sealed && space.faults(world).contains(&"power-loss") {
@@ -382,7 +384,7 @@ impl<'a> Draw<'a> {
             spec.disk_model = Some(DiskModel::Ext4);
         }
 
-        let trial = GeneratedCase::drawn(space.choose(&spec, chooser, rng), space);
+        let trial = GeneratedCase::from_spec(space.choose(&spec, chooser, rng), space);
         let options = match purpose {
             Purpose::OneKind(_) | Purpose::Survey(_) | Purpose::CatchUp => space.first_options(),
             Purpose::Windows(first) => first.cause.options.clone(),
@@ -412,11 +414,12 @@ impl<'a> Draw<'a> {
             space.adapter_file.has_process_per_client() && clients > SPARED_PROCESSES_MAX;
         if has_many || self.has_costly_clients() {
             spec.spares = SpareClients::None;
-            if !space.names("operation-timeout") && !space.names("recovery-limit") {
+            if !space.has_values_for("operation-timeout") && !space.has_values_for("recovery-limit")
+            {
                 spec.operation_timeout = PROCESS_TIMEOUT;
             }
         }
-        if space.names("rate") {
+        if space.has_values_for("rate") {
             spec.rate = if count > 1.0 { (spec.rate / count).ceil() } else { spec.rate };
             return;
         }

@@ -60,7 +60,7 @@ pub(super) fn search(
     match &hunt.shard {
         // It stays unfinished, and a scheduler may try another machine.
         Some(_) if hunt.has_given_up() => tally.add(Exit::HarnessFailure),
-        Some(shard) => shard.end(setting.runs, &mut tally)?,
+        Some(shard) => shard.save_final_state(setting.runs, &mut tally)?,
         None => {}
     }
     let text = format!(
@@ -82,10 +82,10 @@ fn run_phases(
     let was_unfinished = std::mem::replace(&mut hunt.state.is_unfinished, true);
     let plan = &hunt.search.plan;
     let world = plan.world;
-    let mut baseline = plan.space.baseline();
+    let mut baseline = plan.space.experiment_space();
     baseline.may_simulate &= world != Some(World::Real);
     driver.allow_experiments([(subject.name(), baseline)].into());
-    driver.jobs = plan.places.busy();
+    driver.jobs = plan.places.max_busy_runs();
     driver.finish_by = Some(budget.finish_by);
     let limits = JobLimits {
         jobs: plan.places.jobs_max(plan.world),
@@ -93,7 +93,9 @@ fn run_phases(
         grace: Some(budget.grace),
         reruns: 0,
     };
-    super::exploration::beside(hunt, setting.origin.as_deref(), |hunt| driver.run(hunt, limits))?;
+    super::exploration::simulate_replicas_during(hunt, setting.origin.as_deref(), |hunt| {
+        driver.run(hunt, limits)
+    })?;
     driver.record(hunt.take_own_outcomes());
     hunt.status = None;
     status::clear();

@@ -29,12 +29,13 @@ pub struct Exploration<'a> {
 pub static EXPLORER: OnceLock<fn(Exploration<'_>)> = OnceLock::new();
 
 /// Simulates the store's replicas until `runs` returns, beginning with the plans of the search in the folder `origin`.
-pub(super) fn beside(
+pub(super) fn simulate_replicas_during(
     hunt: &mut Hunt<'_>,
     origin: Option<&Path>,
     runs: impl FnOnce(&mut Hunt<'_>) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
-    let Some(explore) = EXPLORER.get().filter(|_| hunt.search.plan.explores()) else {
+    let Some(explore) = EXPLORER.get().filter(|_| hunt.search.plan.should_explore_replicas())
+    else {
         return runs(hunt);
     };
     let origin = origin.filter(|_| hunt.state.explored == 0 && hunt.is_for_this_shard(0));
@@ -45,7 +46,7 @@ pub(super) fn beside(
         seed: hunt.state.seed.wrapping_add(hunt.state.explored_ever()),
         bug: hunt.state.bug.clone(),
         folder: hunt.folder,
-        retries: origin.map(super::archive::plans).unwrap_or_default(),
+        retries: origin.map(super::archive::fault_plan_files).unwrap_or_default(),
         times: findings.iter().map(|it| (it.signature().clone(), it.run_count())).collect(),
         has_ended: &has_ended,
         results: &results,

@@ -86,7 +86,7 @@ impl FunctionCoverage {
     }
 
     /// Number of runs that called a function. An ordinary function counts as called by all runs.
-    pub(super) fn count(&self, function: u64) -> u32 {
+    pub(super) fn calling_run_count(&self, function: u64) -> u32 {
         if self.ordinary.contains(&function) {
             self.runs
         } else {
@@ -95,7 +95,7 @@ impl FunctionCoverage {
     }
 
     /// The coverage as text, such as `4,100 of 25,427 reached`. `None` if no executable has known functions.
-    pub(super) fn totals(&self) -> Option<String> {
+    pub(super) fn totals_text(&self) -> Option<String> {
         let reached =
             self.names.keys().filter(|function| self.counts.contains_key(function)).count();
         let [reached, all] =
@@ -141,8 +141,10 @@ const RARE_SHARE: f64 = 0.1;
 impl FunctionCoverage {
     /// The calls in a trace that few runs have made, each with the number of those runs.
     pub(super) fn rare_calls(&self, trace: &Trace) -> Vec<Row> {
-        let counted =
-            trace.calls.iter().map(|call| (self.count(tracer::functions::id(&call.text)), call));
+        let counted = trace
+            .calls
+            .iter()
+            .map(|call| (self.calling_run_count(tracer::functions::id(&call.text)), call));
         let mut rare: Vec<_> = counted
             .filter(|(count, _)| f64::from(*count) <= RARE_SHARE * f64::from(self.runs))
             .collect();
@@ -199,6 +201,6 @@ pub(super) mod tests {
             "never\tlease.grant\n1\twal.cut\nstart\twal.open\nnever\twal.repair\noften\twal.save\n"
         );
         assert_eq!(coverage.modules()["wal"], Module { reached: 3, missed: vec!["wal.repair"] });
-        assert_eq!(coverage.totals().unwrap(), "3 of 5 reached");
+        assert_eq!(coverage.totals_text().unwrap(), "3 of 5 reached");
     }
 }

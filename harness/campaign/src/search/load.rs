@@ -117,7 +117,7 @@ impl Wanted<'_> {
         let mut by_operation: BTreeMap<Switch, Offer<Vec<Offer<&'static Workload>>>> =
             BTreeMap::new();
         for &workload in workloads {
-            let is_suspected = self.steering.suspects(&Kind::Feature.named(feature(workload)));
+            let is_suspected = self.steering.is_suspected(&Kind::Feature.named(feature(workload)));
             let weight = weight(workload) * if is_suspected { SUSPECTED_WEIGHT } else { 1.0 };
             for switch in operations(workload).map(|name| operation(workload, name)) {
                 let offer = by_operation.entry(switch.clone()).or_insert(Offer {
@@ -194,7 +194,9 @@ fn prefer<T>(items: &mut Vec<T>, is_preferred: impl Fn(&T) -> bool) {
 
 pub(super) fn workloads_of(space: &Space, spec: &RunSpec) -> Vec<&'static Workload> {
     let mut workloads = space.adapter_file.offered_workloads();
-    workloads.retain(|workload| combined::parts(&spec.workload).any(|name| name == workload.name));
+    workloads.retain(|workload| {
+        combined::workload_names(&spec.workload).any(|name| name == workload.name)
+    });
     workloads
 }
 

@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use nemesis::record::FaultRecord;
-use report::operations::pair;
+use report::operations::pair_events;
 use report::recorded_run::RecordedRun;
 use report::results::RoleSample;
 use report::words;
@@ -88,13 +88,13 @@ pub(super) struct Measured {
 }
 
 fn has_leader(sample: &RoleSample) -> bool {
-    sample.nodes.values().any(|role| role.leads())
+    sample.nodes.values().any(|role| role.is_leader())
 }
 
 /// The responses per second, if the clients spent most of their time waiting for responses. One slow response per
 /// client does not count, because it may only be the first connection.
 fn saturated_rate(events: &[Event]) -> Option<f64> {
-    let operations = pair(events);
+    let operations = pair_events(events);
     let end = events.last()?.time;
     let length = end.checked_sub(events.first()?.time)?;
     let clients = BTreeSet::from_iter(operations.iter().map(|it| it.process)).len() as u64;
@@ -124,7 +124,7 @@ impl Measured {
         let first_fault = run.faults.iter().filter_map(|fault| fault.installed_time).min();
         let calm =
             run.events.partition_point(|event| first_fault.is_none_or(|time| event.time < time));
-        let succeeded = pair(&run.events[..calm])
+        let succeeded = pair_events(&run.events[..calm])
             .into_iter()
             .filter(|operation| operation.outcome() == EventKind::Ok);
         let latencies = succeeded.filter_map(|operation| {
@@ -147,7 +147,7 @@ impl Measured {
     /// Adds the failover times of a run. Only a fault that hit the leader and no other node gives a sample.
     fn add_failovers(&mut self, faults: &[FaultRecord], roles: &[RoleSample]) {
         let sole_leader = |sample: &RoleSample| {
-            let mut leaders = sample.nodes.iter().filter(|(_, role)| role.leads());
+            let mut leaders = sample.nodes.iter().filter(|(_, role)| role.is_leader());
             leaders
                 .next()
                 .filter(|_| leaders.next().is_none() && sample.nodes.len() > 1)
@@ -177,7 +177,7 @@ impl Measured {
             };
             // The old leader may still believe that it leads.
             let has_successor = |sample: &&RoleSample| {
-                sample.nodes.iter().any(|(node, role)| role.leads() && Some(*node) != leader)
+                sample.nodes.iter().any(|(node, role)| role.is_leader() && Some(*node) != leader)
             };
             // A failover may outlast its fault.
             let later = faults.iter().filter_map(|other| other.installed_time);
@@ -285,7 +285,7 @@ impl Measured {
 
     /// The measurements as text, such as `start 1.20 s, failover 21.3 s, operation 4.10 ms (medians of the latest
     /// runs)`.
-    pub(super) fn words(&self) -> Option<String> {
+    pub(super) fn describe(&self) -> Option<String> {
         let part = |name: &str, samples: &Samples| {
             Some(format!("{name} {}", words::duration((samples.median()? * 1e9) as u64)))
         };

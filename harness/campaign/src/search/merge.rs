@@ -7,7 +7,7 @@ use std::path::Path;
 
 use runner::run::records::own_files;
 
-use super::archive::{compare, plans};
+use super::archive::{compare, fault_plan_files};
 use super::state::State;
 use super::{page, summary};
 use crate::acceptance::Accepted;
@@ -42,9 +42,9 @@ pub fn merge(
         let reports = accepted
             .iter()
             .flat_map(|it| &it.entries)
-            .map(|it| EntryReport::new(it, it.mismatch(&state.system, &fixed)));
+            .map(|it| EntryReport::new(it, it.mismatch_reason(&state.system, &fixed)));
         state.campaign.journal.entry_reports.extend(reports);
-        for plan in plans(&part.folder) {
+        for plan in fault_plan_files(&part.folder) {
             own_files::add(night, plan.strip_prefix(&part.folder)?)?;
             copy_file(&plan, &part.folder, night)?;
         }

@@ -24,7 +24,7 @@ pub(super) fn render(state: &State, evaluation: &Evaluation, has_ended: bool) ->
     let headline = evaluation.verdict_sentence();
     let title = format!("{headline} of {}", state.system);
     let most = news.iter().max().unwrap_or(&0);
-    let totals = html! { p { "Runs: " (state.effort(&evaluation.counts)) "." } };
+    let totals = html! { p { "Runs: " (state.effort_text(&evaluation.counts)) "." } };
     let body = html! {
         (evaluation.page_top(&headline, &format!("search of {}", state.system), totals))
         section #progress {
@@ -40,7 +40,7 @@ pub(super) fn render(state: &State, evaluation: &Evaluation, has_ended: bool) ->
         @if has_ended { (functions(&state.corpus.function_coverage)) }
         section #coverage {
             h2 { "What no run tried" }
-            ul { @for sentence in untried::sentences(state, evaluation, gaps) { li { (words::sentence(&sentence)) } } }
+            ul { @for sentence in untried::describe_untested_parts(state, evaluation, gaps) { li { (words::capitalise(&sentence)) } } }
             (table("coverage", &["fault", "never with the workload", "never during"], gaps.iter().map(gap)))
         }
     };
@@ -48,7 +48,7 @@ pub(super) fn render(state: &State, evaluation: &Evaluation, has_ended: bool) ->
 }
 
 fn functions(coverage: &FunctionCoverage) -> Markup {
-    let Some(totals) = coverage.totals() else { return html! {} };
+    let Some(totals) = coverage.totals_text() else { return html! {} };
     let (entered, never): (Vec<_>, Vec<_>) =
         coverage.modules().into_iter().partition(|(_, module)| module.reached > 0);
     let mut partly: Vec<_> =
@@ -70,7 +70,7 @@ fn functions(coverage: &FunctionCoverage) -> Markup {
                         th scope="row" { code { (name) } }
                         td.time { meter value=(module.reached) max=(all) {} " " (module.reached) " of " (all) }
                         td { details {
-                            summary { (words::counted(module.missed.len() as u64, "function")) }
+                            summary { (words::format_count(module.missed.len() as u64, "function")) }
                             @for name in module.missed.iter().take(names) { div { code { (words::shorten(name, 200)) } } }
                             @if module.missed.len() > names { "and more" }
                         } }
@@ -78,7 +78,7 @@ fn functions(coverage: &FunctionCoverage) -> Markup {
                 } }
             } }
             details {
-                summary { (words::counted(never.len() as u64, "module")) " that no run entered" }
+                summary { (words::format_count(never.len() as u64, "module")) " that no run entered" }
                 p { @for (name, module) in never.iter().take(NAMES_MAX) { code { (name) } " (" (module.missed.len()) ") " } }
             }
         }

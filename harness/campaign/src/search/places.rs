@@ -53,7 +53,7 @@ impl Places {
     }
 
     /// The number of runs that can all be busy at the same time.
-    pub(super) fn busy(self) -> usize {
+    pub(super) fn max_busy_runs(self) -> usize {
         let (Places::Jobs(count) | Places::Cores(count)) = self;
         count
     }

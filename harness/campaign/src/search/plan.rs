@@ -102,7 +102,7 @@ impl Plan {
     }
 
     /// Whether the store's replicas are to be searched in-process, beside the runs.
-    pub(super) fn explores(&self) -> bool {
+    pub(super) fn should_explore_replicas(&self) -> bool {
         self.space.adapter_file.hunt().simulation
             && !self.space.is_narrowed
             && self.world != Some(World::Sealed)

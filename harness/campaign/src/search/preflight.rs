@@ -13,7 +13,7 @@ use record::program;
 use report::exit_code::Exit;
 use runner::failure::{CRASH, Evidence, FaultEffects, RECOVERY, SPIN};
 use runner::run::nodes::cluster::{REPORT_INTERVAL, WAITING};
-use runner::run::prepare::fit::refusal;
+use runner::run::prepare::fit::refusal_reason;
 use runner::run::simulation::repetition;
 use runner::run::spec::SpareClients;
 use runner::run::spec::random_seed;
@@ -31,7 +31,7 @@ use crate::executor::jobs::Job;
 use crate::executor::machine::Machine;
 use crate::executor::pool::{ChildRun, Pool, Request};
 use crate::outcome::{GeneratedCase, RunOutcome, RunPurpose};
-use crate::scheduling::{FinishedRun, RunPlan, dismiss, note_start, read_outcome};
+use crate::scheduling::{FinishedRun, RunPlan, note_start, read_outcome, remove_note};
 
 const TIME_LIMIT: Duration = Duration::from_secs(2);
 /// Operations per second, unless the adapter file has rates.
@@ -54,7 +54,7 @@ pub(super) fn check(plan: &Plan) -> Result<(), BadUsage> {
             "runs of {limit} leave no time for a fault\nhint: a time limit of {needed} or more"
         )));
     }
-    let mut first = spec(plan, &trial(plan, plan.space.workloads[0], world));
+    let mut first = spec(plan, &fault_free_case(plan, plan.space.workloads[0], world));
     first.upgrade_to.clone_from(&plan.common.upgrade_to);
     if first.upgrade_to.is_some()
         && !plan.space.faults(world).iter().any(|kind| RESTARTS.contains(kind))
@@ -64,14 +64,14 @@ pub(super) fn check(plan: &Plan) -> Result<(), BadUsage> {
             RESTARTS.join(", ")
         )));
     }
-    refusal(&first).map_or(Ok(()), |reason| Err(BadUsage(reason)))
+    refusal_reason(&first).map_or(Ok(()), |reason| Err(BadUsage(reason)))
 }
 
 /// Removes from the plan what the machine cannot do, and records the parts that no run can test then. Returns whether
 /// any run is still possible.
 pub(super) fn fit_to(machine: &Machine, plan: &mut Plan, untested: &mut Untested) -> bool {
     let [real, simulated] = [World::Real, World::Sealed]
-        .map(|world| spec(plan, &trial(plan, plan.space.workloads[0], world)));
+        .map(|world| spec(plan, &fault_free_case(plan, plan.space.workloads[0], world)));
     let system = plan.space.adapter_file.clone();
     for (tried, other) in [(&simulated, World::Real), (&real, World::Sealed)] {
         if let Some(lack) = machine.missing_for_run(tried, &system).filter(|_| plan.world.is_none())
@@ -115,7 +115,7 @@ pub(super) fn run(
         return Ok(Vec::new());
     };
     if !first.works {
-        dismiss(&first.slot)?;
+        remove_note(&first.slot)?;
         let reason = &first.summary;
         let message = format!(
             "the system does not work in a short {world} run without faults: {reason}\n\
@@ -134,7 +134,7 @@ pub(super) fn run(
         return Ok(first.found);
     };
     if simulated.is_spoilt_by_its_world(&first) {
-        dismiss(&simulated.slot)?;
+        remove_note(&simulated.slot)?;
         let reason = &simulated.summary;
         output::note(&format!(
             "the system does not work under simulation, so all runs are real: {reason}\n\
@@ -148,7 +148,7 @@ pub(super) fn run(
 }
 
 /// A run without faults, with options that the search may draw.
-pub(super) fn trial(plan: &Plan, workload: &str, world: World) -> GeneratedCase {
+pub(super) fn fault_free_case(plan: &Plan, workload: &str, world: World) -> GeneratedCase {
     let spec = RunSpec::default().workload(workload).faults("none").rate(RATE);
     // Each client may be a process.
     let spec = if plan.space.adapter_file.has_process_per_client() {
@@ -193,7 +193,7 @@ impl Attempt {
             evidence,
             summary: results.map_or_else(
                 || format!("\n{}", run.stderr_tail(STDERR_LINES).trim_end()),
-                |results| report::shown::line(&results.summary),
+                |results| report::shown::shortened_line(&results.summary),
             ),
             command,
             slot,
@@ -231,7 +231,7 @@ fn attempt(
     if runs.is_stopped() {
         return Ok(None);
     }
-    let trial = trial(plan, plan.space.workloads[0], world);
+    let trial = fault_free_case(plan, plan.space.workloads[0], world);
     // A continued search keeps the folders of its earlier findings.
     let seed = random_seed();
     let spec = spec(plan, &trial).seed(seed);
@@ -286,7 +286,7 @@ fn attempt(
     if attempt.evidence.exit() == Exit::Valid {
         run.remove();
     } else if attempt.found.is_empty() && run.results.is_some() {
-        dismiss(&attempt.slot)?;
+        remove_note(&attempt.slot)?;
     }
     Ok(Some(attempt)
         .filter(|attempt| !pool.is_stopped() || attempt.works && !attempt.found.is_empty()))

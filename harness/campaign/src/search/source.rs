@@ -17,7 +17,7 @@ use runner::run::records::own_files;
 use runner::run::spec::observation;
 use runner::run::{World, detection};
 
-use super::behaviour::behaviour;
+use super::behaviour::coverage_states;
 use super::corpus::{REACHED, with_setup_of};
 use super::plan::Plan;
 use super::state::{SKIPPED, State};
@@ -105,29 +105,30 @@ impl RunSource for Hunt<'_> {
             .free_world(&self.state.corpus, end.saturating_duration_since(Instant::now()));
         let Some(world) = world.filter(|_| !is_over) else { return Vec::new() };
         self.retries.retain(|job| ends_by(&job.spec, job.is_short, end));
-        let retry = self.retries.pop_front().map(|job| self.search.planned(job));
+        let retry = self.retries.pop_front().map(|job| self.search.to_planned_run(job));
         let planned = retry.or_else(|| self.next_in(world, end, evaluation, follow_ups));
         Vec::from_iter(planned.inspect(|planned| self.search.occupy(&planned.job)))
     }
 
     fn retry(&mut self, workload: &str, evaluation: &Evaluation) -> Option<PlannedRun> {
         // With a finding, no further run can make the search pass.
-        if self.has_given_up() || evaluation.findings.iter().any(|it| it.accepted().is_none()) {
+        if self.has_given_up() || evaluation.findings.iter().any(|it| it.accepted_label().is_none())
+        {
             return None;
         }
         let job = self.search.next_with(&mut self.state.corpus, workload)?;
-        Some(self.search.planned(job))
+        Some(self.search.to_planned_run(job))
     }
 
     fn learn(&mut self, ended: &EndedJob, feedback: &RunFeedback<'_>) -> anyhow::Result<bool> {
         self.search.release(&ended.job, ended.run.took);
-        if let Some(started) = self.search.ended(&ended.job.name) {
+        if let Some(started) = self.search.record_job_end(&ended.job.name) {
             if let Some(observe) = OBSERVER.get() {
                 observe(self.folder, &started, ended, self.cpu())?;
             }
             self.learn_generated(&started, ended, feedback);
         } else {
-            self.on_findings += ended.cost();
+            self.on_findings += ended.budget_used();
             self.cpu_on_findings += ended.run.cpu;
         }
         self.status.iter_mut().for_each(|status| status.show(&self.state, feedback.evaluation));
@@ -178,7 +179,8 @@ impl<'a> Hunt<'a> {
         state.faults = plan.space.faults(World::Real).into_iter().map(str::to_owned).collect();
         state.workloads = plan.space.workloads.iter().map(ToString::to_string).collect();
 
-        state.corpus.accepted_triggers = accepted.triggers(plan.space.adapter_file.name());
+        state.corpus.accepted_triggers =
+            accepted.trigger_fault_classes(plan.space.adapter_file.name());
         let began = Instant::now();
         let mut hunt = Hunt {
             folder,
@@ -224,7 +226,7 @@ impl<'a> Hunt<'a> {
             return Duration::ZERO;
         }
         (self.budget.search / PARTS_OF_BUDGET)
-            .saturating_sub(self.on_findings / self.search.plan.places.busy() as u32)
+            .saturating_sub(self.on_findings / self.search.plan.places.max_busy_runs() as u32)
     }
 
     /// Whether the search has as many findings as `--findings` asks for.
@@ -249,7 +251,8 @@ impl<'a> Hunt<'a> {
         let has_enough = self.has_enough(evaluation);
         let Hunt { state: State { corpus, .. }, search, .. } = self;
         // Runs about findings keep pace with the search, so that an early finding does not delay the next.
-        let earned = self.began.elapsed() * search.plan.places.busy() as u32 / PARTS_OF_BUDGET;
+        let earned =
+            self.began.elapsed() * search.plan.places.max_busy_runs() as u32 / PARTS_OF_BUDGET;
 
         let for_experiments =
             if has_enough || self.on_findings <= earned { left } else { Duration::ZERO };
@@ -264,13 +267,13 @@ impl<'a> Hunt<'a> {
             !for_experiments.is_zero() && (has_enough || !follow_ups.has_open_experiments());
         let due = may_repeat.then(|| follow_ups.next_repetition(evaluation)).flatten();
         let repetition = due
-            .map(|due| search.repetition(corpus, due))
+            .map(|due| search.plan_repetition(corpus, due))
             .filter(|it| ends_by(&it.job.spec, it.job.is_short, end));
         if repetition.is_some() || has_enough {
             return repetition;
         }
         let job = search.next(corpus, world, end.saturating_duration_since(Instant::now()));
-        Some(search.planned(job))
+        Some(search.to_planned_run(job))
     }
 
     /// Stops generating clusters with more nodes than usual if such a cluster has not started. The failed
@@ -335,7 +338,7 @@ impl<'a> Hunt<'a> {
         let evidence = &outcome.evidence;
         let Ok(read) = RecordedRun::read(folder) else { return };
         let state = &mut self.state;
-        let mut seen = behaviour(folder, &read);
+        let mut seen = coverage_states(folder, &read);
         seen.extend(
             evidence
                 .failures
@@ -362,14 +365,16 @@ impl<'a> Hunt<'a> {
             &read.facts.roles,
             &installed,
         );
-        let mut avoided = self.accepted.remaining(evidence);
+        let mut avoided = self.accepted.unaccepted_failures(evidence);
         avoided.extend(evidence.masking_failures().cloned());
         let (recorded, accepted): (Vec<_>, Vec<_>) = detection::read(folder)
             .into_iter()
             .partition(|failure| avoided.contains(&failure.signature));
         let tolerated = group_failures(accepted).into_iter().filter_map(|group| {
             let entry = self.accepted.entry_for(&group.lead.signature, evidence)?;
-            entry.is_documented.then(|| Seen::tolerated(group.lead.signature, &entry.faults))
+            entry
+                .is_documented
+                .then(|| Seen::from_documented_failure(group.lead.signature, &entry.faults))
         });
         // The other failures of a group are probably its consequences.
         let leads = Vec::from_iter(group_failures(recorded).into_iter().map(|group| group.lead));

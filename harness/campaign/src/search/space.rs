@@ -12,7 +12,7 @@ use runner::failure::FaultsAndSettings;
 use runner::run::prepare::fit::{missing_fault, omitted_faults, without_operations};
 use runner::run::prepare::subject::Subject;
 use runner::run::{RunSpec, World, combined};
-use runner::usage::{BadUsage, duration, unknown};
+use runner::usage::{BadUsage, duration, unknown_name_error};
 use systems::{Adapter, OwnFault, Settings};
 
 use super::scope::Scope;
@@ -90,7 +90,7 @@ impl Space {
         check_options(&options).map_err(in_file)?;
         let settings = settings(&adapter_file, fixed)?;
         let limits = adapter_file.limits().iter().filter_map(|text| text.parse::<Limit>().ok());
-        let failover_limits = limits.filter(|limit| limit.failover().is_some()).collect();
+        let failover_limits = limits.filter(|limit| limit.failover_time().is_some()).collect();
         let mut space = Space {
             adapter_file,
             workloads,
@@ -108,7 +108,7 @@ impl Space {
         };
         if let Some(nodes) = space.adapter_file.hosts().map(|hosts| hosts.nodes.len()) {
             space.options.insert("nodes".to_owned(), vec![nodes.to_string()]);
-        } else if space.adapter_file.external.is_none() && !space.names("nodes") {
+        } else if space.adapter_file.external.is_none() && !space.has_values_for("nodes") {
             space.choose_nodes(if subject.adapter.is_some() { FEW_NODES } else { RUN_NODES });
             let can_grow =
                 space.adapter_file.lists_peers() && space.adapter_file.fixed_nodes().is_none();
@@ -121,11 +121,13 @@ impl Space {
     }
 
     /// Replaces the workloads and faults of the adapter file by those of the command line.
-    pub(super) fn narrow(&mut self, scope: &Scope) -> Result<(), BadUsage> {
+    pub(super) fn apply_scope(&mut self, scope: &Scope) -> Result<(), BadUsage> {
         self.is_narrowed = *scope != Scope::default();
         if let Some(names) = &scope.workload {
-            let names =
-                names.iter().flat_map(|name| combined::parts(name.trim())).map(str::to_owned);
+            let names = names
+                .iter()
+                .flat_map(|name| combined::workload_names(name.trim()))
+                .map(str::to_owned);
             self.workloads = workloads(&self.adapter_file, Some(names.collect()))?;
         }
         if let Some(names) = &scope.faults {
@@ -168,7 +170,7 @@ impl Space {
         let mut space = Space::new(subject, &settings)?;
         space.workloads = workloads(
             &space.adapter_file,
-            Some(combined::parts(&run.workload).map(str::to_owned).collect()),
+            Some(combined::workload_names(&run.workload).map(str::to_owned).collect()),
         )?;
         let (usual, omitted) = faults(&space.adapter_file, None)?;
         space.faults = [usual, omitted].concat();
@@ -225,7 +227,7 @@ impl Space {
                  accepted finding";
             return Err(BadUsage(format!(
                 "nothing is left to search without {}\nhint: {hint}",
-                part.words()
+                part.describe()
             )));
         }
         Ok(())
@@ -253,7 +255,7 @@ impl Space {
             ..FaultsAndSettings::default()
         };
         for Exclusion { part, .. } in self.exclusions.iter().filter(|exclusion| {
-            had.meet(&exclusion.settings) && self.nodes(spec) >= exclusion.nodes_min
+            had.satisfies(&exclusion.settings) && self.nodes(spec) >= exclusion.nodes_min
         }) {
             kinds.retain(|kind| *part != LeftOut::Fault((*kind).to_owned()));
         }
@@ -280,7 +282,7 @@ impl Space {
     }
 
     /// The values and faults to which experiments may change a run.
-    pub(super) fn baseline(&self) -> ExperimentSpace {
+    pub(super) fn experiment_space(&self) -> ExperimentSpace {
         let mut baseline = ExperimentSpace::new(&self.adapter_file);
         baseline.restrict_faults(&self.faults(World::Real));
         for (name, values) in &self.options {
@@ -319,7 +321,7 @@ impl Space {
     }
 
     /// Whether the adapter file has values for this option.
-    pub(super) fn names(&self, option: &str) -> bool {
+    pub(super) fn has_values_for(&self, option: &str) -> bool {
         self.options.contains_key(option)
     }
 
@@ -335,7 +337,8 @@ impl Space {
 
     /// Whether the current options allow the time limit of `trial`, which may come from an earlier search.
     pub(super) fn allows_time_limit(&self, trial: &GeneratedCase) -> bool {
-        !self.names(TIME_LIMIT) || self.time_limits().any(|limit| limit == trial.spec.time_limit)
+        !self.has_values_for(TIME_LIMIT)
+            || self.time_limits().any(|limit| limit == trial.spec.time_limit)
     }
 
     /// Gives all runs this time limit.
@@ -360,7 +363,7 @@ impl Space {
 
     /// Whether an earlier test case is still allowed. The adapter file may have changed since.
     pub(super) fn allows(&self, trial: &GeneratedCase) -> bool {
-        let parts: Vec<&str> = combined::parts(&trial.spec.workload).collect();
+        let parts: Vec<&str> = combined::workload_names(&trial.spec.workload).collect();
         parts.iter().all(|part| self.workloads.contains(part))
             && (parts.len() == 1 || combined::can_combine(&self.adapter_file, &parts))
             && trial
@@ -393,7 +396,7 @@ fn workloads(
     let mut offered: Vec<&str> = offered.iter().map(|workload| workload.name).collect();
     if let Some(named) = named {
         if let Some(name) = named.iter().find(|name| !offered.contains(&name.as_str())) {
-            return Err(unknown("workload", name, offered.iter().copied()));
+            return Err(unknown_name_error("workload", name, offered.iter().copied()));
         }
         offered.retain(|offered| named.iter().any(|name| name == offered));
     }

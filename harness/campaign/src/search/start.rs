@@ -12,9 +12,9 @@ use runner::run::records::run_folder::link_latest;
 use runner::run::spec::random_seed;
 use runner::run::{RunSpec, World};
 use runner::usage::{BadUsage, check_bug};
-use systems::seed::stream;
+use systems::seed::stream_seed;
 
-use super::archive::{StoredSearch, searches};
+use super::archive::{StoredSearch, load_searches};
 use super::driver::{self, Setting};
 use super::places::Places;
 use super::plan::{Common, Plan, Technique};
@@ -43,7 +43,7 @@ struct Open {
 /// Looks for violations until the time is up. Must be called while the process has one thread.
 pub fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
     let command_began = Instant::now();
-    let earlier = CampaignFolders::new(spec.shard.earlier(&spec.out), GROUP)?;
+    let earlier = CampaignFolders::new(spec.shard.earlier_results_folder(&spec.out), GROUP)?;
     // Before its state is read. Without a folder, the error of that is the better one.
     let mut lock = spec
         .continued
@@ -69,9 +69,11 @@ pub fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
         );
         ShardRecord::new(GROUP, shard, plan, Some(&subject.adapter_file))
     });
-    let home = shard.as_ref().map_or_else(|| Ok(earlier.clone()), |shard| shard.home(&spec.out))?;
+    let home = shard
+        .as_ref()
+        .map_or_else(|| Ok(earlier.clone()), |shard| shard.executions_folder(&spec.out))?;
     if let Some(shard) = &shard {
-        state.seed = stream(state.seed, &format!("shard {}", shard.shard));
+        state.seed = stream_seed(state.seed, &format!("shard {}", shard.shard));
         if let Some(open) = unfinished_shard(shard, &home)? {
             existing = Some(open.folder);
             state = open.state;
@@ -85,7 +87,7 @@ pub fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
         .read()?
         .and_documented(&subject.adapter_file)?;
     let mut space = Space::new(&subject, &state.settings)?;
-    space.narrow(&state.scope)?;
+    space.apply_scope(&state.scope)?;
     note_omitted_faults(&space.omitted_faults);
     let applying = leave_out_triggers(&accepted, &mut space, &mut state)?;
     let mut plan = plan(spec, &subject, space, &state)?;
@@ -107,7 +109,7 @@ pub fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
         );
     }
     let can_run = preflight::fit_to(&machine, &mut plan, &mut untested);
-    untested.announce(shard.is_some())?;
+    untested.warn_or_refuse(shard.is_some())?;
     // A budget of 0 s only explains.
     if !spec.budget.is_zero() {
         state.campaign.request.untested = untested;
@@ -141,11 +143,10 @@ pub fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
     }
     if can_run && !spec.budget.is_zero() && spec.cpu_budget.is_none() {
         let world = plan.world.unwrap_or(World::Real);
-        let specs = plan
-            .space
-            .workloads
-            .iter()
-            .map(|name| preflight::spec(&plan, &preflight::trial(&plan, name, world)));
+        let specs =
+            plan.space.workloads.iter().map(|name| {
+                preflight::spec(&plan, &preflight::fault_free_case(&plan, name, world))
+            });
         let group = ControlGroup {
             system: &subject.adapter_file,
             setting: String::new(),
@@ -157,7 +158,7 @@ pub fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
     let usual_explaining = (spec.budget / 4).max(EXPLAINING_MIN);
     let explaining = spec.explain_budget.unwrap_or(usual_explaining);
     let (search, left) = divide_time(
-        shard.as_ref().map_or(spec.budget, |shard| shard.left_of(spec.budget)),
+        shard.as_ref().map_or(spec.budget, |shard| shard.remaining_budget(spec.budget)),
         explaining.max(usual_explaining),
         command_began.elapsed(),
     );
@@ -222,7 +223,7 @@ fn leave_out_triggers(
         let nodes_min = entry.nodes_min.unwrap_or(1);
         let too_few = (space.nodes_max() < nodes_min)
             .then(|| format!("these runs have fewer than {nodes_min} nodes"));
-        let mismatch = entry.mismatch(&state.system, &constant).or(too_few);
+        let mismatch = entry.mismatch_reason(&state.system, &constant).or(too_few);
         let mut report = EntryReport::new(entry, mismatch.clone());
         if mismatch.is_none() {
             let mut gone = space.workloads.clone();
@@ -237,7 +238,7 @@ fn leave_out_triggers(
             for part in &entry.leave_out {
                 if !is_known(part, space) {
                     let label = entry.label();
-                    let name = output::one_line(&part.words());
+                    let name = output::one_line(&part.describe());
                     output::note(&format!(
                         "warning: {label} leaves out {name}; check its spelling"
                     ));
@@ -265,7 +266,8 @@ fn leave_out_triggers(
 /// Whether `part` has a known name. False for a name that no workload declares, although a workload may still issue
 /// such an operation now and then.
 fn is_known(part: &LeftOut, space: &Space) -> bool {
-    let mut workloads = workloads::registry::all().chain(space.adapter_file.offered_workloads());
+    let mut workloads =
+        workloads::registry::all_workloads().chain(space.adapter_file.offered_workloads());
     match part {
         LeftOut::Workload(name) => workloads.any(|workload| workload.name == name),
         LeftOut::Operation(name) => workloads.flat_map(load::operations).any(|own| own == name),
@@ -290,7 +292,7 @@ fn continuation(spec: &HuntSpec, folder: &Path) -> String {
 
 /// The search of this shard that an earlier command has left unfinished.
 fn unfinished_shard(shard: &ShardRecord, home: &CampaignFolders) -> Result<Option<Open>, BadUsage> {
-    let Some(night) = shard.unfinished(home) else { return Ok(None) };
+    let Some(night) = shard.resumable_folder(home) else { return Ok(None) };
     let lock = FolderLock::take(&night.path)?;
     output::note(&format!("continuing {}", night.path.display()));
     Ok(Some(Open { state: State::read(&night.path)?, folder: night.path, lock }))
@@ -306,13 +308,13 @@ fn begin(spec: &HuntSpec, results: &CampaignFolders) -> Result<(Subject, State),
     state.settings = spec.settings.clone().unwrap_or_default();
     if spec.from_latest
         && let Some(StoredSearch { night, state: latest }) =
-            searches(results.dated()).find(|earlier| {
+            load_searches(results.with_dated_names()).find(|earlier| {
                 earlier.state.has_system_of(&state) && earlier.state.evaluate().has_conclusive_run()
             })
     {
         let name = night.name().to_owned();
         output::note(&format!("starting from the search {name}"));
-        state = latest.successor(name, spec.bug.clone());
+        state = latest.into_next_search(name, spec.bug.clone());
     }
     state.scope = spec.scope.or(&Scope::default());
     Ok((subject, state))

@@ -98,7 +98,7 @@ impl State {
     }
 
     /// A new search with the knowledge of this one, whose folder has this name.
-    pub(super) fn successor(mut self, name: String, bug: Option<String>) -> State {
+    pub(super) fn into_next_search(mut self, name: String, bug: Option<String>) -> State {
         self.corpus.coverage.begin_night();
         // The programs may have changed.
         self.corpus.steering = Default::default();
@@ -238,7 +238,7 @@ impl State {
 
     /// The work done as text, such as `40 in 5 min, of which 1 inconclusive and 0 could not be started; 900 simulated
     /// clusters`.
-    pub(super) fn effort(&self, counts: &RunCounts) -> String {
+    pub(super) fn effort_text(&self, counts: &RunCounts) -> String {
         let time = words::duration((self.campaign.seconds * 1e9) as u64);
         let [runs, unknown, failed] =
             [counts.runs, counts.unknown, counts.errors].map(words::count);
@@ -248,12 +248,12 @@ impl State {
         if counts.experiments > 0 {
             runs += &format!(
                 "; {} to find the triggers of findings",
-                words::counted(counts.experiments, "experiment")
+                words::format_count(counts.experiments, "experiment")
             );
         }
         match self.explored {
             0 => runs,
-            count => format!("{runs}; {}", words::counted(count, "simulated cluster")),
+            count => format!("{runs}; {}", words::format_count(count, "simulated cluster")),
         }
     }
 }

@@ -4,8 +4,8 @@ use std::io::{IsTerminal, Write};
 use std::time::{Duration, Instant};
 
 use platform::output;
-use report::live::{CLEAR, rewritten};
-use report::words::{count, counted, duration};
+use report::live::{CLEAR, replace_line_text};
+use report::words::{count, duration, format_count};
 use runner::run::process::relative_paths;
 
 use super::state::State;
@@ -32,19 +32,19 @@ impl Status {
         let line = || {
             let [used, budget] = [self.began.elapsed(), self.budget]
                 .map(|time| duration(time.as_secs() * 1_000_000_000));
-            let reached = match state.corpus.function_coverage.totals() {
+            let reached = match state.corpus.function_coverage.totals_text() {
                 Some(totals) => format!("functions: {totals}"),
                 None => format!("{} behaviours", count(state.corpus.behaviours.len() as u64)),
             };
-            let findings = counted(evaluation.failing_findings().count() as u64, "finding");
+            let findings = format_count(evaluation.failing_findings().count() as u64, "finding");
             format!(
                 "{used} of {budget} | {} | {reached} | {findings}",
-                counted(evaluation.counts.runs, "run")
+                format_count(evaluation.counts.runs, "run")
             )
         };
         match self.plain {
             // Progress that cannot be shown is no reason to stop.
-            None => drop(std::io::stderr().write_all(rewritten(&line()).as_bytes())),
+            None => drop(std::io::stderr().write_all(replace_line_text(&line()).as_bytes())),
             Some(last) if last.elapsed() >= PLAIN_INTERVAL => {
                 output::note(&line());
                 self.plain = Some(Instant::now());

@@ -65,7 +65,7 @@ impl Seen {
     /// long, so for it a broken disk is the prime suspect at once.
     pub(super) fn new(signature: Signature, shown: Switches, had: &Switches) -> Seen {
         let mut of_disks = Switches::from([
-            Kind::Class.named(FaultClass::PowerLoss.words()),
+            Kind::Class.named(FaultClass::PowerLoss.display_text()),
             Kind::Setting.named(HARSH_DISKS),
         ]);
         of_disks.extend(had.get(&Kind::Setting.named("--first-start=unsynced")).cloned());
@@ -89,7 +89,10 @@ impl Seen {
     }
 
     /// A documented failure that leaves its run valid. `faults` are the faults that its entry requires.
-    pub(super) fn tolerated(signature: Signature, faults: &BTreeSet<FaultClass>) -> Seen {
+    pub(super) fn from_documented_failure(
+        signature: Signature,
+        faults: &BTreeSet<FaultClass>,
+    ) -> Seen {
         let prime_suspects = faults.iter().copied().filter_map(Switch::of_class).collect();
         Seen { signature, prime_suspects, is_tolerated: true }
     }
@@ -148,7 +151,7 @@ impl Steering {
 
     /// The sets of suspected switches that the next run should not have in full. A failure that is rare even with all
     /// its suspects costs little, and is seldom avoided.
-    pub(super) fn avoided(&self, rng: &mut ChaCha8Rng) -> Vec<&Switches> {
+    pub(super) fn switch_sets_to_avoid(&self, rng: &mut ChaCha8Rng) -> Vec<&Switches> {
         let is_avoided = |known: &&Known| {
             let recurrence =
                 f64::from(known.failed + 1) / f64::from(known.failed + known.passed + 2);
@@ -159,7 +162,7 @@ impl Steering {
         avoided.flat_map(|it| [it.trigger()].into_iter().chain(&it.further_triggers)).collect()
     }
 
-    pub(super) fn suspects(&self, switch: &Switch) -> bool {
+    pub(super) fn is_suspected(&self, switch: &Switch) -> bool {
         self.0.values().any(|known| !known.is_tolerated && known.suspects.contains(switch))
     }
 }
@@ -186,7 +189,9 @@ mod tests {
     fn the_common_switches_of_a_failure_are_avoided_until_it_turns_out_to_be_rare() {
         let avoiding = |steering: &Steering| {
             let mut rng = ChaCha8Rng::seed_from_u64(1);
-            (0..100).filter(|_| steering.avoided(&mut rng) == [&example("operation:cas")]).count()
+            (0..100)
+                .filter(|_| steering.switch_sets_to_avoid(&mut rng) == [&example("operation:cas")])
+                .count()
         };
         let mut steering = Steering::default();
         for run in ["operation:cas fault:kill", "operation:cas fault:pause"] {
@@ -200,16 +205,20 @@ mod tests {
 
     #[test]
     fn some_runs_lack_the_trigger_of_a_tolerated_failure() {
-        let restart = Kind::Class.named(FaultClass::Restart.words());
+        let restart = Kind::Class.named(FaultClass::Restart.display_text());
         let run = Switches::from([restart.clone(), Kind::Fault.named("pause")]);
         let mut steering = Steering::default();
         for _ in 0..10 {
             let faults = [FaultClass::Restart].into();
-            steering.add_run(&run, &[Seen::tolerated(Signature::of_check("replicas"), &faults)]);
+            steering.add_run(
+                &run,
+                &[Seen::from_documented_failure(Signature::of_check("replicas"), &faults)],
+            );
         }
         let mut rng = ChaCha8Rng::seed_from_u64(1);
         let trigger = Switches::from([restart]);
-        let avoiding = (0..100).filter(|_| steering.avoided(&mut rng) == [&trigger]).count();
+        let avoiding =
+            (0..100).filter(|_| steering.switch_sets_to_avoid(&mut rng) == [&trigger]).count();
         assert!((15..45).contains(&avoiding), "{avoiding}");
     }
 

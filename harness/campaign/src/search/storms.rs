@@ -43,7 +43,7 @@ impl Storms {
     }
 }
 
-pub(super) fn length(failover: Duration) -> Duration {
+pub(super) fn storm_duration(failover: Duration) -> Duration {
     (failover * FAILOVERS).min(LENGTH_MAX)
 }
 
@@ -52,7 +52,9 @@ pub(super) fn set_times(spec: &mut RunSpec, space: &Space, measured: &Measured) 
     let Some(failover) = measured.timed_failover() else { return };
     let whole = |time: Duration| Duration::from_millis(time.as_millis() as u64);
     spec.role_interval = Some(whole(failover / SAMPLES).min(role_watch::INTERVAL));
-    if let Some(rate) = measured.rate_of_client().filter(|_| !space.names("operation-timeout")) {
+    if let Some(rate) =
+        measured.rate_of_client().filter(|_| !space.has_values_for("operation-timeout"))
+    {
         let least = Duration::from_secs_f64(TIMEOUT_OPERATIONS / rate);
         spec.operation_timeout = whole(least.max(failover * TIMEOUT_FAILOVERS));
     }

@@ -48,7 +48,7 @@ pub struct Started {
 
 impl Started {
     /// The switches that count for pairwise coverage. Dictated switches would push the other runs to unusual choices.
-    pub(super) fn chosen(&self) -> Switches {
+    pub(super) fn freely_chosen_switches(&self) -> Switches {
         let is_dictated =
             |kind: Kind| self.is_aimed && matches!(kind, Kind::Setting | Kind::Load | Kind::Fault);
         // The workloads are chosen for their pairs with a catch-up.
@@ -77,7 +77,8 @@ pub(super) struct Search {
 
 impl Search {
     pub(super) fn new(plan: Plan) -> Search {
-        let occupancy = Occupancy { explores: plan.explores(), ..Occupancy::default() };
+        let occupancy =
+            Occupancy { explores: plan.should_explore_replicas(), ..Occupancy::default() };
         Search {
             plan,
             started: BTreeMap::new(),
@@ -121,14 +122,14 @@ impl Search {
         (world == World::Sealed || has_real_time).then_some(world)
     }
 
-    pub(super) fn repetition(&self, corpus: &Corpus, due: DueRepetition<'_>) -> PlannedRun {
+    pub(super) fn plan_repetition(&self, corpus: &Corpus, due: DueRepetition<'_>) -> PlannedRun {
         let mut job = self.job(corpus, due.case, due.seed, &format!("-again-{}", due.name));
         job.spec.stop_at = due.stop_at;
         PlannedRun::new(Job { is_repetition: true, ..job }, due.purpose)
     }
 
     /// Adds the plan to a job that this search has generated.
-    pub(super) fn planned(&self, job: Job) -> PlannedRun {
+    pub(super) fn to_planned_run(&self, job: Job) -> PlannedRun {
         let generated = self.started.get(&job.name).map(|started| started.trial.clone());
         // In a case that an earlier release generated, a fault at an event may prevent the other faults.
         let may_skip_faults =
@@ -185,7 +186,7 @@ impl Search {
         let fits = |trial: &GeneratedCase| {
             trial.is_in(world) && space.allows(trial) && space.allows_time_limit(trial)
         };
-        let parent = corpus.parent(fits, rng);
+        let parent = corpus.pick_case_to_mutate(fits, rng);
         let length_max = match world {
             World::Sealed => Duration::MAX,
             // Recoveries postpone its end.
@@ -257,7 +258,7 @@ impl Search {
     }
 
     /// Notes the end of the job with this name.
-    pub(super) fn ended(&mut self, name: &str) -> Option<Started> {
+    pub(super) fn record_job_end(&mut self, name: &str) -> Option<Started> {
         self.started.remove(name)
     }
 }

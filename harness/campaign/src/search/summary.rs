@@ -16,7 +16,7 @@ pub(super) fn save(state: &State, folder: &Path, has_ended: bool) -> anyhow::Res
     let evaluation = state.evaluate();
     state.write(folder, &evaluation)?;
     let coverage = &state.corpus.function_coverage;
-    if has_ended && coverage.totals().is_some() {
+    if has_ended && coverage.totals_text().is_some() {
         files::write_atomically(
             &claim(folder.join(page::FUNCTIONS))?,
             coverage.listing().as_bytes(),
@@ -40,12 +40,12 @@ pub(super) fn publish(state: &State, folder: &Path) -> anyhow::Result<(Evaluatio
         report::junit::serialize(tests)?.as_bytes(),
     )?;
     if evaluation.counts.runs > 0 && evaluation.failing_findings().next().is_none() {
-        let untried = untried::sentences(state, &evaluation, &state.gaps());
+        let untried = untried::describe_untested_parts(state, &evaluation, &state.gaps());
         evaluation.notes.push(Note::new("not tried", "Not tried", untried));
     }
     let totals = Vec::from_iter(totals(state, &evaluation));
     let sentences =
-        totals.iter().map(|(name, text)| format!("{}: {text}. ", words::sentence(name)));
+        totals.iter().map(|(name, text)| format!("{}: {text}. ", words::capitalise(name)));
     let title = format!("Search of {}: {}", state.system, verdict_words(&evaluation));
     evaluation.markdown(&title, &sentences.take(4).collect::<String>(), folder).publish(folder)?;
     let lines: String = totals.iter().map(|(name, text)| format!("{name:12}{text}\n")).collect();
@@ -60,7 +60,7 @@ fn totals(state: &State, evaluation: &Evaluation) -> impl Iterator<Item = (&'sta
         format!(
             "{}, of which {} succeeded",
             words::count(*operations),
-            words::share(*succeeded, *operations)
+            words::format_percent(*succeeded, *operations)
         )
     });
     let mut behaviours = words::count(corpus.behaviours.len() as u64);
@@ -69,13 +69,13 @@ fn totals(state: &State, evaluation: &Evaluation) -> impl Iterator<Item = (&'sta
         behaviours += &format!(" distinct states; the last new one appeared after {time}");
     }
     let all = [
-        ("runs", Some(state.effort(&evaluation.counts))),
+        ("runs", Some(state.effort_text(&evaluation.counts))),
         ("operations", operations),
-        ("faults", corpus.coverage.totals()),
+        ("faults", corpus.coverage.totals_text()),
         ("coverage", Some(behaviours)),
-        ("times", corpus.measured.words()),
-        ("functions", corpus.function_coverage.totals()),
-        ("injection", corpus.sites.totals()),
+        ("times", corpus.measured.describe()),
+        ("functions", corpus.function_coverage.totals_text()),
+        ("injection", corpus.sites.totals_text()),
     ];
     all.into_iter().filter_map(|(name, text)| Some((name, text?)))
 }

@@ -62,7 +62,7 @@ impl Kind {
 impl Switch {
     /// The switch for a class of faults. `None` for outages, because nearly every fault is one.
     pub(super) fn of_class(class: FaultClass) -> Option<Switch> {
-        (class != FaultClass::Outage).then(|| Kind::Class.named(class.words()))
+        (class != FaultClass::Outage).then(|| Kind::Class.named(class.display_text()))
     }
 }
 

@@ -21,7 +21,7 @@ pub(super) const INTERVAL_MIN: Duration = Duration::from_secs(2);
 
 impl GeneratedCase {
     /// A test case with options that were chosen from `space`.
-    pub(super) fn drawn(spec: RunSpec, space: &Space) -> GeneratedCase {
+    pub(super) fn from_spec(spec: RunSpec, space: &Space) -> GeneratedCase {
         GeneratedCase {
             spec,
             drawn: ALWAYS_DRAWN
@@ -65,7 +65,7 @@ impl GeneratedCase {
     }
 
     /// Removes the choices that do not fit the test case's workload and number of nodes.
-    pub(super) fn fit(&mut self, space: &Space) {
+    pub(super) fn remove_unfit_choices(&mut self, space: &Space) {
         let nodes = space.nodes(&self.spec);
         self.change_faults(|kinds| {
             kinds.retain(|name| fault_kind(name).is_ok_and(|kind| kind.nodes_min <= nodes))
@@ -74,10 +74,11 @@ impl GeneratedCase {
         let offered = adapter_file.offered_workloads();
         let has_readers = |part: &str| {
             let workload = offered.iter().find(|workload| workload.name == part);
-            workload.is_some_and(|workload| read_only::refusal(adapter_file, workload).is_none())
+            workload
+                .is_some_and(|workload| read_only::refusal_reason(adapter_file, workload).is_none())
         };
         let serves_one = adapter_file.served_nodes(nodes) == 1;
-        if serves_one || !combined::parts(&self.spec.workload).all(has_readers) {
+        if serves_one || !combined::workload_names(&self.spec.workload).all(has_readers) {
             self.spec.read_only_nodes = 0;
         }
         if serves_one {

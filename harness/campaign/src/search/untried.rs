@@ -11,7 +11,11 @@ use crate::evaluation::Evaluation;
 const NAMES_MAX: usize = 6;
 
 /// A sentence for each kind of untested part, and then the longest outage and the number of leader changes.
-pub(super) fn sentences(state: &State, evaluation: &Evaluation, gaps: &[Gap<'_>]) -> Vec<String> {
+pub(super) fn describe_untested_parts(
+    state: &State,
+    evaluation: &Evaluation,
+    gaps: &[Gap<'_>],
+) -> Vec<String> {
     let coverage = &state.corpus.coverage;
     let (never, acted): (Vec<&Gap<'_>>, Vec<&Gap<'_>>) =
         gaps.iter().partition(|gap| gap.never_acted.is_some());
@@ -67,7 +71,7 @@ pub(super) fn sentences(state: &State, evaluation: &Evaluation, gaps: &[Gap<'_>]
             "leader changes: no node reported that it was the leader".to_owned()
         }
         0 => "leader changes: the leader never changed".to_owned(),
-        changes => format!("more than {}", words::counted(changes, "leader change")),
+        changes => format!("more than {}", words::format_count(changes, "leader change")),
     });
     sentences
 }

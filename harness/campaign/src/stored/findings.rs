@@ -229,7 +229,7 @@ impl FindingJson {
             run: it.run.evidence.clone(),
             case: it.run.case().map(str::to_owned),
             own: it.signatures().cloned().collect(),
-            times: it.run.times(),
+            times: it.run.run_count(),
             folder: it.run.folder.clone(),
             cpu_seconds: it.run.cpu_seconds,
         });
@@ -242,11 +242,11 @@ impl FindingJson {
             .map(|it| (it.run.command.clone(), it.primary().summary.clone()));
         FindingJson {
             occurrences: occurrences.collect(),
-            needs: finding.needs().cloned(),
+            needs: finding.required_faults_and_settings().cloned(),
             untested,
             needs_posix: finding.needs_posix(),
             is_tested: finding.explanation.are_experiments_done,
-            accepted: finding.accepted().cloned(),
+            accepted: finding.accepted_label().cloned(),
             refused: finding.refused_calls.clone(),
             in_real_world: finding.in_real_world,
             is_suspected: finding.is_suspected,
@@ -316,9 +316,9 @@ impl FindingJson {
         };
         let forms = super::symptoms::signatures(&self.symptom, &self.title, &[]);
         let is_own = |seen: &Signature| {
-            forms
-                .iter()
-                .any(|form| form.names(seen) || seen.is_wrong_data() && form.check == seen.check)
+            forms.iter().any(|form| {
+                form.matches_failure(seen) || seen.is_wrong_data() && form.check == seen.check
+            })
         };
         let run = root.join(&folder);
         let groups = grouping::group_failures(detection::read(&run));

@@ -14,9 +14,9 @@ use crate::acceptance::EntrySignatures;
 
 /// Replaces the old-style symptoms of `finding` with signatures. A finding without symptoms stays
 /// as it is.
-pub(crate) fn upgraded(mut finding: Identity, scenario: &Scenario) -> Identity {
+pub(crate) fn upgrade_symptoms(mut finding: Identity, scenario: &Scenario) -> Identity {
     let workloads = scenario.options.get("workload").unwrap_or_else(|| "register".to_owned());
-    let workloads = Vec::from_iter(runner::run::combined::parts(&workloads));
+    let workloads = Vec::from_iter(runner::run::combined::workload_names(&workloads));
     let mut named =
         EntrySignatures { failures: finding.failures, consequences: finding.consequences };
     for symptom in std::mem::take(&mut finding.symptoms) {
@@ -154,7 +154,7 @@ mod tests {
             for seen in pairs.map(|(_, seen)| seen).into_iter().chain([another_panic]) {
                 let signature = Signature::example(&format!("check = 'crash', {seen}"));
                 assert_eq!(
-                    converted.iter().any(|old| old.names(&signature)),
+                    converted.iter().any(|old| old.matches_failure(&signature)),
                     seen == own,
                     "{words} and {seen}"
                 );

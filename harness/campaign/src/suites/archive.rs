@@ -50,7 +50,7 @@ fn remove_valid_runs(night: &CampaignFolder, record: &mut Record) -> anyhow::Res
     let valid = take_valid_folders(record);
     let slots: Vec<PathBuf> = valid.iter().filter_map(|run| slot_of(run)).collect();
     for slot in slots.iter().map(|slot| night.path.join(slot)).filter(|it| !it.is_symlink()) {
-        own_files::remove(&slot, &own_files::below(&slot))?;
+        own_files::remove(&slot, &own_files::list_below(&slot))?;
     }
     if !valid.is_empty() {
         record.save(night)?;
@@ -91,10 +91,10 @@ fn exported(night: &CampaignFolder, record: &Record) -> ExportedCampaign {
     let current = evaluation.items.iter().filter(|item| item.kind != ItemKind::Past);
     ExportedCampaign {
         name: night.name().to_owned(),
-        age: night.age(),
+        age: night.creation_order(),
         exit: evaluation.tally().exit(),
         word: evaluation.verdict_word(),
-        totals: record.totals(),
+        totals: record.totals_text(),
         job_url: evaluation.job.url.clone(),
         failures: current.map(|item| item.title.clone()).collect(),
         further_runs: further.filter(|run| !runs.contains(run)).collect(),
@@ -107,7 +107,7 @@ pub fn metrics_of(folder: &Path) -> Option<SuiteRunMetrics> {
     let record = records([CampaignFolder { path: folder.to_owned() }]).pop()?.record;
     let runs = || record.runs.iter().filter(|run| !run.repetition);
     let mut verdicts = BTreeMap::new();
-    runs().for_each(|run| *verdicts.entry(run.exit().word().to_owned()).or_default() += 1);
+    runs().for_each(|run| *verdicts.entry(run.exit().label().to_owned()).or_default() += 1);
     let runs = RunGroup {
         name: folder.display().to_string(),
         runs: runs().map(RunRecord::title).collect(),

@@ -17,8 +17,9 @@ pub(super) fn section(record: &Record) -> Markup {
     }
     let places = BTreeSet::from_iter(cells.iter().map(|cell| cell.place));
     let never = cells.iter().filter(|cell| (cell.in_flight, cell.started) == (0, 0));
-    let never =
-        Vec::from_iter(never.map(|it| format!("{} x {} {}", it.fault, it.f, it.place.words())));
+    let never = Vec::from_iter(
+        never.map(|it| format!("{} x {} {}", it.fault, it.f, it.place.display_text())),
+    );
     html! {
         section #coverage {
             h2 { "Faults and operations" }
@@ -33,7 +34,7 @@ pub(super) fn section(record: &Record) -> Markup {
             div.scroll tabindex="0" role="region" aria-label="faults by operation" { table.numbers {
                 thead { tr {
                     th { "fault" } th.word { "operation" }
-                    @for place in &places { th { (place.words()) } }
+                    @for place in &places { th { (place.display_text()) } }
                 } }
                 tbody {
                     @for row in cells.chunk_by(|a, b| a.fault == b.fault && a.f == b.f) {

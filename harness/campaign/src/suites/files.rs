@@ -61,13 +61,13 @@ impl Record {
         history: &[SuiteRunRecord],
         options: RegressionArgs,
     ) -> anyhow::Result<Evaluation> {
-        self.changes = Changes::of(night.name(), self, history, options);
+        self.changes = Changes::since_earlier_runs(night.name(), self, history, options);
         self.can_be_last_good = last_good::can_be_last_good(self);
         self.campaign.compare(
             night.name(),
             history.iter().map(|it| (it.name.as_str(), &it.record.campaign)),
         );
-        self.sample_report = sample_report::keep(self, night)?;
+        self.sample_report = sample_report::copy_sample_report(self, night)?;
         self.write_trends(nights, night, earlier)?;
         self.write_pages(nights, night, earlier)?;
         let evaluation = self.evaluate();

@@ -13,7 +13,7 @@ use super::{coverage, sample_report, trends};
 use crate::evaluation::{Evaluation, Item};
 use crate::executor::key_metrics::KeyMetrics;
 use crate::executor::run_record::RunRecord;
-use crate::render::page::{page, report_link, sign};
+use crate::render::page::{page, report_link, verdict_symbol};
 
 /// Number of suite runs in the trend.
 const TREND_MAX: usize = 14;
@@ -47,7 +47,7 @@ pub(super) fn render(record: &Record, earlier: &[SuiteRunRecord]) -> String {
     let started = record.started.replace('T', " ").replace('Z', " UTC");
     let title = format!(
         "{}: {} of {}",
-        words::sentence(&headline),
+        words::capitalise(&headline),
         record.suite,
         &record.started[..10.min(record.started.len())]
     );
@@ -75,8 +75,8 @@ fn totals(record: &Record) -> Markup {
     let time: f64 = record.runs.iter().map(|run| run.seconds).sum();
     html! {
         p {
-            (record.totals()) ". " (words::counted(operations, "operation")) " under "
-            (words::counted(faults, "fault")) " whose effect was confirmed, in "
+            (record.totals_text()) ". " (words::format_count(operations, "operation")) " under "
+            (words::format_count(faults, "fault")) " whose effect was confirmed, in "
             (words::duration((time * 1e9) as u64)) "."
         }
         @if !record.metrics.is_empty() {
@@ -118,7 +118,7 @@ fn earlier_release_note<'a>(mut runs: impl Iterator<Item = &'a RunRecord>) -> Ma
 fn left_out(count: usize, shown: usize, noun: &str) -> Markup {
     html! {
         @if count > shown {
-            p.note { "junit.xml has " (words::counted((count - shown) as u64, &format!("further {noun}"))) "." }
+            p.note { "junit.xml has " (words::format_count((count - shown) as u64, &format!("further {noun}"))) "." }
         }
     }
 }
@@ -204,13 +204,13 @@ fn cell(runs: &[&RunRecord], items: &FailingItems<'_>) -> Markup {
     html! {
         td class=(verdict_class(verdict)) {
             span.cell-verdict {
-                (sign(verdict)) " "
+                (verdict_symbol(verdict)) " "
                 @match shown {
                     Some(folder) => a href=(report_link(folder)) { (word) },
                     None => (word),
                 }
             }
-            span.small { (words::counted(seeds as u64, "seed")) }
+            span.small { (words::format_count(seeds as u64, "seed")) }
             @for (name, text) in KeyMetrics::NAMES.iter().zip(metric_texts(runs.iter().copied())) {
                 @if let Some(text) = text { span.small { (name) " " (text) } }
             }
@@ -269,7 +269,7 @@ fn suite_runs_table<'a>(suite_runs: impl Iterator<Item = (&'a Record, Option<Str
 }
 
 fn trend_row(record: &Record, link: Option<String>) -> Markup {
-    let [valid, invalid, other] = record.counts();
+    let [valid, invalid, other] = record.verdict_counts();
     let [served, _, failover, recovery] = metric_texts(record.runs.iter());
     let operations: u64 = record.runs.iter().map(|run| run.operations).sum();
     let started = record.started.replace('T', " ").replace('Z', " UTC");
@@ -310,10 +310,10 @@ fn all_runs(record: &Record) -> Markup {
                                 td { (run.seed) }
                                 td class=(verdict_class(run.exit().verdict())) {
                                     span.cell-verdict {
-                                        (sign(run.exit().verdict())) " "
+                                        (verdict_symbol(run.exit().verdict())) " "
                                         @match &run.folder {
-                                            Some(folder) => a href=(report_link(folder)) { (run.exit().word()) },
-                                            None => (run.exit().word()),
+                                            Some(folder) => a href=(report_link(folder)) { (run.exit().label()) },
+                                            None => (run.exit().label()),
                                         }
                                     }
                                 }

@@ -27,7 +27,10 @@ impl<'a> FailingItems<'a> {
         }
         let seen = BTreeSet::from_iter(record.runs.iter().flat_map(|run| &run.remaining));
         let by_failure = seen.into_iter().map(|seen| {
-            (seen, listed.iter().filter(|(own, _)| own.names(seen)).map(|it| it.1).collect())
+            (
+                seen,
+                listed.iter().filter(|(own, _)| own.matches_failure(seen)).map(|it| it.1).collect(),
+            )
         });
         FailingItems { all, by_case, by_failure: by_failure.collect() }
     }

@@ -62,7 +62,7 @@ pub(super) fn render(record: &Record) -> Result<String, SerializeError> {
 fn test_of_case(id: &str, runs: &[&RunRecord], items: &[&Item]) -> TestCase {
     let describe = |run: &&RunRecord| {
         let again = if run.repetition { " (again)" } else { "" };
-        let head = format!("seed {}{again}: {}", run.seed, run.exit().word());
+        let head = format!("seed {}{again}: {}", run.seed, run.exit().label());
         let command = run.portable_command.as_ref().unwrap_or(&run.command);
         match run.exit() {
             Exit::Valid => head,

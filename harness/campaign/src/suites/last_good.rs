@@ -78,7 +78,8 @@ impl LastGood {
     ) -> anyhow::Result<()> {
         record.turns.clear();
         record.slowed_by_machine.clear();
-        let slowdowns = Changes::of("", record, history, RegressionArgs::default()).undecided;
+        let slowdowns =
+            Changes::since_earlier_runs("", record, history, RegressionArgs::default()).undecided;
         // A scenario file brings its own faults, and only quiet metrics can be measured without faults.
         let can_be_decided = |change: &&Change| {
             matches!(change.kind(), Kind::Latency | Kind::Pace)
@@ -87,7 +88,7 @@ impl LastGood {
         let slowest = slowdowns
             .iter()
             .filter(can_be_decided)
-            .max_by(|a, b| a.factor().total_cmp(&b.factor()));
+            .max_by(|a, b| a.worsening_factor().total_cmp(&b.worsening_factor()));
         let takes_turns = |case: &&Case| {
             case.record.is_fault_free() || slowest.is_some_and(|it| it.case == case.record.id)
         };
@@ -115,11 +116,11 @@ impl LastGood {
             run.verdict() == Exit::Valid
                 || run.verdict() == Exit::Invalid
                     && !evidence.failures.is_empty()
-                    && record.campaign.accepted.remaining(&evidence).is_empty()
+                    && record.campaign.accepted.unaccepted_failures(&evidence).is_empty()
         };
         let mut turns = CaseAbRuns::default();
         for pair in (0..PAIRS_MAX).take_while(|_| runs.disk.admits_run(night, 0)) {
-            let job = rounds::turn(case, record.seed, pair);
+            let job = rounds::ab_pair_job(case, record.seed, pair);
             // The runs of the night judge the limits.
             let mut tonight = job.spec.limits(Vec::new()).faults("none");
             tonight.steps.clear();
@@ -141,8 +142,9 @@ impl LastGood {
                     return Ok(turns);
                 };
                 let Some(folder) = run.folder.as_ref().filter(|_| has_passed(&run)) else {
-                    let command =
-                        portable_command::relative(&spec.shell_command().unwrap_or_default());
+                    let command = portable_command::relativize_paths(
+                        &spec.shell_command().unwrap_or_default(),
+                    );
                     run.folder.iter().for_each(|folder| node_data::make_sparse(folder));
                     turns.problem = Some(format!(
                         "A run of the {version} version failed: {} Repeat it with {command}",
@@ -209,7 +211,7 @@ pub(super) fn can_be_last_good(record: &Record) -> bool {
 }
 
 /// An item for each case whose interleaved A/B runs have failed.
-pub(super) fn gaps(record: &Record) -> impl Iterator<Item = Item> {
+pub(super) fn failed_comparison_items(record: &Record) -> impl Iterator<Item = Item> {
     let needed = record.turns.iter().filter(|_| !record.changes.options.new_baseline);
     needed.filter_map(|(case, turns)| {
         Some(Item {
@@ -220,7 +222,7 @@ pub(super) fn gaps(record: &Record) -> impl Iterator<Item = Item> {
 }
 
 /// The main metrics of each case, for both versions.
-pub(super) fn note(record: &Record) -> Note {
+pub(super) fn metrics_note(record: &Record) -> Note {
     let mut lines = Vec::new();
     for (case, turns) in &record.turns {
         for (metric, pairs) in &turns.metrics.0 {
@@ -228,7 +230,7 @@ pub(super) fn note(record: &Record) -> Note {
             if !is_accepted && !matches!(pairs.now.kind, Kind::Pace | Kind::Cpu) {
                 continue;
             }
-            let [was, is] = pairs.typical().map(|it| it.median_text());
+            let [was, is] = pairs.median_pair().map(|it| it.median_text());
             let remark = if is_accepted { "; --new-baseline accepts this regression" } else { "" };
             lines.push(format!(
                 "{case}: {metric} was {was} and is {is} in the median of {} pairs{remark}",

@@ -11,7 +11,7 @@ use super::regressions::RegressionArgs;
 use crate::acceptance::Accepted;
 use crate::acceptance::EntryReport;
 use crate::evaluation::CampaignFacts;
-use crate::executor::folder::{CampaignFolder, CampaignFolders, now};
+use crate::executor::folder::{CampaignFolder, CampaignFolders, timestamp_now};
 use crate::executor::shards::{Merged, MergedCampaign, Part};
 use crate::render::finding_page::FindingPages;
 
@@ -38,7 +38,7 @@ pub fn merge(
             Some(whole) => joined(whole, record),
         });
     }
-    let now = now();
+    let now = timestamp_now();
     let mut whole = whole.unwrap_or_else(|| Record {
         format: FORMAT,
         suite: parts.first().map(|part| part.record.group.clone()).unwrap_or_default(),
@@ -60,7 +60,7 @@ pub fn merge(
     FindingPages::default().write(&night.path, &mut campaign, &evaluation, &|_| Vec::new())?;
     whole.set_campaign(campaign, &evaluation);
     let evaluation = whole.publish(folder, night, &earlier, &earlier, options)?;
-    let text = format!("{}{}\n", evaluation.terminal(&night.path), whole.totals());
+    let text = format!("{}{}\n", evaluation.terminal(&night.path), whole.totals_text());
     Ok(MergedCampaign {
         headline: Some(whole.cases_run()),
         merged,

@@ -10,7 +10,7 @@ use nemesis::fault::{fault_kind, parse_faults, split_faults};
 use nemesis::spec::FaultSpec;
 use runner::run::RunSpec;
 use runner::run::prepare::subject::Subject;
-use runner::usage::{BadUsage, check_bug, unknown};
+use runner::usage::{BadUsage, check_bug, unknown_name_error};
 use systems::{Adapter, MISSING_SYSTEMS, SYSTEMS, Settings};
 use workloads::registry::WORKLOADS;
 
@@ -55,7 +55,7 @@ fn check_common(spec: &RunSpec) -> Result<(), BadUsage> {
     let systems = SYSTEMS.iter().map(|entry| entry.name);
     let mut missing = MISSING_SYSTEMS.iter().map(|(name, _)| *name);
     if systems::system(&spec.system).is_none() && !missing.any(|name| name == spec.system) {
-        return Err(unknown("system", &spec.system, systems));
+        return Err(unknown_name_error("system", &spec.system, systems));
     }
     check_bug(spec.bug.as_deref())
 }
@@ -63,7 +63,7 @@ fn check_common(spec: &RunSpec) -> Result<(), BadUsage> {
 /// Checks the names that must be built in, or defined by one of these adapter files.
 fn check_described(spec: &RunSpec, adapter_files: &[&Adapter]) -> Result<(), BadUsage> {
     let Some(last) = adapter_files.last() else { return Ok(()) };
-    for part in runner::run::combined::parts(&spec.workload) {
+    for part in runner::run::combined::workload_names(&spec.workload) {
         let offered =
             adapter_files.iter().flat_map(|adapter_file| adapter_file.offered_workloads());
         let mut workloads = offered.chain(workloads::registry::workload(part));
@@ -71,12 +71,16 @@ fn check_described(spec: &RunSpec, adapter_files: &[&Adapter]) -> Result<(), Bad
             let own = last.offered_workloads().into_iter().map(|workload| workload.name);
             let names: BTreeSet<&str> =
                 own.chain(WORKLOADS.iter().map(|workload| workload.name)).collect();
-            return Err(unknown("workload", part, names.into_iter()));
+            return Err(unknown_name_error("workload", part, names.into_iter()));
         };
         if let Some(name) = spec.property.as_deref()
-            && !promise::offered(workload).any(|offered| offered == name)
+            && !promise::checkable_properties(workload).any(|offered| offered == name)
         {
-            return Err(unknown("property", name, promise::offered(workload)));
+            return Err(unknown_name_error(
+                "property",
+                name,
+                promise::checkable_properties(workload),
+            ));
         }
     }
     let settings = spec.settings.as_deref().unwrap_or_default();

@@ -24,7 +24,7 @@ use super::{names, order, select, split, terminal};
 use crate::acceptance::{Accepted, AcceptedFile, EntryReport};
 use crate::evaluation::{Untested, Waivers, current_commit};
 use crate::executor::child_runs::ChildRuns;
-use crate::executor::folder::{CampaignFolder, CampaignFolders, FolderLock, now};
+use crate::executor::folder::{CampaignFolder, CampaignFolders, FolderLock, timestamp_now};
 use crate::executor::jobs::JobLimits;
 use crate::executor::machine::Machine;
 use crate::executor::pool::cores;
@@ -135,7 +135,8 @@ impl Selection {
             return Ok(Selection { suite, skipped, shard: None, last_good });
         };
         let system = subject.as_ref().map(|subject| subject.adapter_file.as_ref());
-        let record = ShardRecord::new(&suite.name, shard, split::plan(&suite.cases), system);
+        let record =
+            ShardRecord::new(&suite.name, shard, split::plan_fingerprint(&suite.cases), system);
         suite.cases = split::cases_of(shard, &suite.cases)?;
         Ok(Selection { suite, skipped, shard: Some(record), last_good })
     }
@@ -148,19 +149,21 @@ impl Selection {
     pub fn run(self, spec: &SuiteSpec) -> anyhow::Result<Ended> {
         let Selection { mut suite, mut skipped, shard, last_good } = self;
         let systems = Systems::read(&suite.cases, &spec.out)?;
-        let accepted = systems.accepted(&spec.accepted)?;
+        let accepted = systems.accepted_findings(&spec.accepted)?;
         let has_simulated = suite.cases.iter().any(|case| case.spec.is_simulated());
         let machine = Machine::probe(has_simulated.then_some(&spec.out))?;
         let mut untested = Untested::default();
         untested.waived.extend(spec.waivers.names().chain(suite.waive.iter().cloned()));
         skipped.extend(systems.fit_to(&machine, &mut suite.cases, &mut untested));
-        untested.announce(shard.is_some())?;
+        untested.warn_or_refuse(shard.is_some())?;
 
-        let nights = CampaignFolders::new(spec.shard.earlier(&spec.out), &suite.name)?;
-        let home =
-            shard.as_ref().map_or_else(|| Ok(nights.clone()), |shard| shard.home(&spec.out))?;
-        let is_fresh =
-            spec.fresh || shard.as_ref().is_some_and(|shard| shard.unfinished(&home).is_none());
+        let nights =
+            CampaignFolders::new(spec.shard.earlier_results_folder(&spec.out), &suite.name)?;
+        let home = shard
+            .as_ref()
+            .map_or_else(|| Ok(nights.clone()), |shard| shard.executions_folder(&spec.out))?;
+        let is_fresh = spec.fresh
+            || shard.as_ref().is_some_and(|shard| shard.resumable_folder(&home).is_none());
         let Open { night, mut record, earlier, _lock } = open(spec, is_fresh, &suite, &home)?;
         record.skipped = skipped;
         let campaign = &mut record.campaign;
@@ -172,7 +175,8 @@ impl Selection {
         for entry in &accepted.entries {
             let subject =
                 systems.all().find(|it| it.name() == entry.system).or(systems.all().next());
-            let mismatch = entry.mismatch(subject.map_or("", Subject::name), &BTreeMap::new());
+            let mismatch =
+                entry.mismatch_reason(subject.map_or("", Subject::name), &BTreeMap::new());
             campaign.journal.entry_reports.push(EntryReport::new(entry, mismatch));
         }
         // The pages link to the trends from the first run on.
@@ -182,8 +186,9 @@ impl Selection {
         let merged_nights = shard.as_ref().map(|_| records(nights.all()));
         let history = merged_nights.as_ref().unwrap_or(&earlier);
 
-        let budget =
-            spec.budget.map(|budget| shard.as_ref().map_or(budget, |shard| shard.left_of(budget)));
+        let budget = spec
+            .budget
+            .map(|budget| shard.as_ref().map_or(budget, |shard| shard.remaining_budget(budget)));
         let limits = JobLimits {
             jobs: match spec.jobs {
                 // Its runs would meet in one cluster.
@@ -222,10 +227,10 @@ impl Selection {
             last_good.compare(&runs, &suite.cases, &mut record, history, &night.path)?;
             record.campaign.journal.ran_out_of_disk |= runs.disk.has_run_out();
         }
-        record.finished = (!runs.is_stopped()).then(now);
+        record.finished = (!runs.is_stopped()).then(timestamp_now);
         let evaluation = record.publish(&home, &night, &earlier, history, spec.regressions)?;
         let mut tally = evaluation.tally();
-        shard.iter().try_for_each(|shard| shard.end(&runs, &mut tally))?;
+        shard.iter().try_for_each(|shard| shard.save_final_state(&runs, &mut tally))?;
         Ok(Ended {
             summary: terminal::last_lines(&record, &evaluation, &night, tally.exit()),
             tally,
@@ -245,7 +250,7 @@ fn run_phases(
     let RunningSuite { cases, systems, night, .. } = *source;
     let mut driver = Driver::new(runs, &night.path, source.record.campaign.clone(), |_| {})?;
     driver.jobs = limits.jobs;
-    driver.allow_experiments(systems.baselines(cases));
+    driver.allow_experiments(systems.experiment_spaces(cases));
     driver.check_abandoned_runs(source)?;
     let began = Instant::now();
     driver.run(source, limits)?;
@@ -267,7 +272,7 @@ fn run_phases(
             .get(&case.record.id)
             .is_some_and(|it| it.valid > 0 || source.shard.is_some() && it.is_tested())
     };
-    let groups = systems.controlled(cases.iter().filter(may_pass));
+    let groups = systems.control_groups(cases.iter().filter(may_pass));
     driver.run_controls(&groups)?;
     // Several shards often explain the same finding, so they get no minimum.
     let least = if source.shard.is_some() { Duration::ZERO } else { EXPLAINING_MIN };
@@ -282,9 +287,11 @@ fn announce(suite: &Suite, record: &Record, jobs: usize) {
     output::note(&format!(
         "suite {}: {}, {} done already, {jobs} at a time, about {} a round",
         suite.name,
-        words::counted(suite.cases.len() as u64, "case"),
-        words::counted(record.runs.len() as u64, "run"),
-        words::duration(terminal::round(&suite.cases).as_nanos() as u64 / jobs as u64),
+        words::format_count(suite.cases.len() as u64, "case"),
+        words::format_count(record.runs.len() as u64, "run"),
+        words::duration(
+            terminal::expected_round_duration(&suite.cases).as_nanos() as u64 / jobs as u64
+        ),
     ));
 }
 
@@ -335,7 +342,7 @@ fn open(
         format: FORMAT,
         suite: suite.name.clone(),
         about: suite.about.clone(),
-        started: now(),
+        started: timestamp_now(),
         version: runner::host::version(),
         commit: current_commit(),
         seed: spec.seed.unwrap_or_else(random_seed),
@@ -398,7 +405,7 @@ mod tests {
         let cases = definition::load("nightly").unwrap().cases;
         // A simulated run of the store takes less than half of its virtual time.
         let time = |case: &definition::Case| {
-            crate::suites::split::planned(case) / (1 + u32::from(case.spec.is_simulated()))
+            crate::suites::split::planned_duration(case) / (1 + u32::from(case.spec.is_simulated()))
         };
         let all: Duration = cases.iter().map(time).sum();
         assert!(all / default_jobs(&cases, 2) as u32 <= Duration::from_secs(3600), "{all:?}");

@@ -153,13 +153,17 @@ impl Record {
         let mut evaluation = self.campaign.evaluate(&CampaignFacts {
             is_finished: self.finished.is_some(),
             shard_problems: self.merged.iter().flat_map(|merged| merged.problems.clone()).collect(),
-            comparisons: self.changes.items(self).chain(last_good::gaps(self)).collect(),
+            comparisons: self
+                .changes
+                .items(self)
+                .chain(last_good::failed_comparison_items(self))
+                .collect(),
             ineffective_faults: Vec::new(),
             cases_not_run: self.not_run().iter().map(|it| it.id.clone()).collect(),
         });
-        evaluation.items.sort_by_key(|item| (item.kind == ItemKind::Past, !item.fails()));
+        evaluation.items.sort_by_key(|item| (item.kind == ItemKind::Past, !item.is_failing()));
         evaluation.notes.extend([
-            last_good::note(self),
+            last_good::metrics_note(self),
             Note::new("failover", "Failover", self.failover_lines()),
             Note::new(
                 "uncertain",
@@ -181,14 +185,17 @@ impl Record {
         let have_runs_passed =
             evaluation.failing_items().all(|it| matches!(it.kind, ItemKind::Regression(_)));
         let mut parts = Vec::new();
-        if !have_runs_passed || !self.changes.fails() {
+        if !have_runs_passed || !self.changes.should_fail_suite() {
             parts.push(evaluation.verdict_word().to_owned());
         }
         if !self.changes.regressions.is_empty() {
-            parts.push(words::counted(self.changes.regressions.len() as u64, "regression"));
+            parts.push(words::format_count(self.changes.regressions.len() as u64, "regression"));
         }
         if !self.changes.undecided.is_empty() {
-            parts.push(words::counted(self.changes.undecided.len() as u64, "undecided slowdown"));
+            parts.push(words::format_count(
+                self.changes.undecided.len() as u64,
+                "undecided slowdown",
+            ));
         }
         if !self.not_run().is_empty() {
             parts.push(self.cases_run());
@@ -208,33 +215,34 @@ impl Record {
     /// `summary.md` of the suite run in this folder.
     pub(super) fn summary(&self, evaluation: &Evaluation, folder: &Path) -> JobSummary {
         let title = format!("Suite {}: {}", self.suite, self.headline(evaluation));
-        let metrics = words::counted(self.changes.compared as u64, "metric");
+        let metrics = words::format_count(self.changes.compared as u64, "metric");
         let Record { version, seed, .. } = self;
         let totals = format!(
             "{}. {metrics} had a baseline. Breakwater {version}, suite seed {seed}.",
-            self.totals()
+            self.totals_text()
         );
         evaluation.markdown(&title, &totals, folder)
     }
 
     /// Such as `2 of 3 cases ran`.
     pub(super) fn cases_run(&self) -> String {
-        let cases = words::counted(self.cases.len() as u64, "case");
+        let cases = words::format_count(self.cases.len() as u64, "case");
         format!("{} of {cases} ran", self.cases.len() - self.not_run().len())
     }
 
     /// Such as `3 runs: 1 valid, 2 invalid, 0 neither; 1 of 4 cases not run`.
-    pub(super) fn totals(&self) -> String {
-        let counts = self.counts().map(|count| count as u64);
-        let accepted = self.accepted();
-        let runs = words::counted(counts.iter().sum::<u64>() + accepted as u64, "run");
+    pub(super) fn totals_text(&self) -> String {
+        let counts = self.verdict_counts().map(|count| count as u64);
+        let accepted = self.accepted_run_count();
+        let runs = words::format_count(counts.iter().sum::<u64>() + accepted as u64, "run");
         let [valid, invalid, other] = counts.map(words::count);
         let mut text = format!("{runs}: {valid} valid, {invalid} invalid, {other} neither");
         if accepted > 0 {
             text += &format!(", {accepted} accepted");
         }
         if !self.skipped.is_empty() {
-            text += &format!("; {} skipped", words::counted(self.skipped.len() as u64, "case"));
+            text +=
+                &format!("; {} skipped", words::format_count(self.skipped.len() as u64, "case"));
         }
         match self.not_run().len() {
             0 => text,
@@ -278,7 +286,7 @@ impl Record {
     }
 
     /// The number of runs with only accepted failures, without repetitions.
-    pub(super) fn accepted(&self) -> usize {
+    pub(super) fn accepted_run_count(&self) -> usize {
         self.runs.iter().filter(|run| !run.repetition && run.accepted.is_some()).count()
     }
 
@@ -300,7 +308,7 @@ impl Record {
     }
 
     /// Number of valid, invalid and other runs, without repetitions and accepted ones.
-    pub(super) fn counts(&self) -> [usize; 3] {
+    pub(super) fn verdict_counts(&self) -> [usize; 3] {
         let mut counts = [0; 3];
         for run in self.not_accepted().filter(|run| !run.repetition) {
             counts[match run.exit() {
@@ -455,6 +463,6 @@ mod tests {
         let other = RunRecord { repetition: true, ..run(&kill, 6, exit_code::INVALID) };
         let record = record(vec![kill.clone()], vec![first.clone(), again(1), again(0), other]);
         assert_eq!(record.evaluate().items.len(), 1);
-        assert_eq!(record.counts(), [0, 1, 0]);
+        assert_eq!(record.verdict_counts(), [0, 1, 0]);
     }
 }

@@ -94,7 +94,7 @@ impl Change {
 
     /// Such as `register kill: failover after kill went from 600 ms to 1.8 s (x 3.00)`.
     pub(super) fn title(&self) -> String {
-        format!("{}: {}", self.case, self.amount())
+        format!("{}: {}", self.case, self.title_without_case())
     }
 
     pub(super) fn kind(&self) -> Kind {
@@ -102,12 +102,12 @@ impl Change {
     }
 
     /// The factor by which the median has become worse.
-    pub(super) fn factor(&self) -> f64 {
+    pub(super) fn worsening_factor(&self) -> f64 {
         self.now.median() as f64 / self.baseline.median().max(1) as f64
     }
 
     /// The title without the case.
-    pub(super) fn amount(&self) -> String {
+    pub(super) fn title_without_case(&self) -> String {
         let Change { metric, baseline, now, .. } = self;
         let mut text =
             format!("{metric} went from {} to {}", baseline.median_text(), now.median_text());
@@ -139,7 +139,7 @@ impl Change {
 }
 
 impl Changes {
-    pub(super) fn fails(&self) -> bool {
+    pub(super) fn should_fail_suite(&self) -> bool {
         self.options.fail_on_regression && !self.regressions.is_empty()
     }
 
@@ -178,7 +178,7 @@ impl Changes {
     }
 
     /// Compares the suite run `name` with the `earlier` suite runs, which are newest first.
-    pub(super) fn of(
+    pub(super) fn since_earlier_runs(
         name: &str,
         record: &Record,
         earlier: &[SuiteRunRecord],
@@ -201,8 +201,9 @@ impl Changes {
             };
             let turns = record.turns.get(case).map(|it| it.metrics.clone()).unwrap_or_default();
             for metric in BTreeSet::from_iter(tonight.series.keys().chain(turns.0.keys())) {
-                let is_decided =
-                    turns.decide(metric, Conditions::between(tonight, tonight, metrics)).is_some();
+                let is_decided = turns
+                    .has_regressed(metric, Conditions::between(tonight, tonight, metrics))
+                    .is_some();
                 let was_from_turns = history.open(metric).is_some_and(|it| it.is_from_turns);
                 match turns.0.get(metric).filter(|it| {
                     is_decided || it.stays_undecided() || was_from_turns && it.is_worse().is_some()
@@ -218,7 +219,7 @@ impl Changes {
 
     fn add_turns(&mut self, history: &CaseHistory<'_>, metric: &str, pairs: &Pairs) {
         self.compared += 1;
-        let [baseline, now] = pairs.typical();
+        let [baseline, now] = pairs.median_pair();
         let open = history.open(metric);
         // A night with an undecided slowdown was not good, so the slowdown keeps its first bad night.
         let change = open
@@ -443,7 +444,7 @@ mod tests {
         let name = format!("night-{}", nights.len() + 1);
         night.version = format!("commit-{}", nights.len() + 1);
         night.metrics.insert(kill.id, metrics);
-        night.changes = Changes::of(&name, &night, nights, options);
+        night.changes = Changes::since_earlier_runs(&name, &night, nights, options);
         let stored = serde_json::to_string(&night).unwrap();
         nights.insert(0, SuiteRunRecord { name, record: serde_json::from_str(&stored).unwrap() });
         night
@@ -490,8 +491,8 @@ mod tests {
             nights.truncate(3);
         }
         let fixed = add(&mut nights, simulated(620), FAILING).changes;
-        assert!(!fixed.fails() && fixed.ended.len() == 1);
-        assert!(add(&mut nights, simulated(900), FAILING).changes.fails());
+        assert!(!fixed.should_fail_suite() && fixed.ended.len() == 1);
+        assert!(add(&mut nights, simulated(900), FAILING).changes.should_fail_suite());
     }
 
     #[test]
@@ -518,7 +519,7 @@ mod tests {
         let [_, _, mut night] = [10, 45, 45].map(|ms| add(&mut nights, real(ms), FAILING));
         let turns = night.turns.entry(night.cases[0].id.clone()).or_default();
         (0..20).for_each(|_| turns.metrics.add(&real(10), &real(45)));
-        let changes = Changes::of("night-3", &night, &nights[1..], FAILING);
+        let changes = Changes::since_earlier_runs("night-3", &night, &nights[1..], FAILING);
         let details = changes.regressions[0].details();
         assert!(details.contains("since night-2") && details.contains("in night-1"), "{details}");
     }
@@ -530,9 +531,9 @@ mod tests {
             add(&mut nights, simulated(ms), FAILING);
         }
         let accepting = RegressionArgs { new_baseline: true, ..FAILING };
-        assert!(!add(&mut nights, simulated(900), accepting).changes.fails());
-        assert!(!add(&mut nights, simulated(910), FAILING).changes.fails());
-        assert!(add(&mut nights, simulated(1_300), FAILING).changes.fails());
+        assert!(!add(&mut nights, simulated(900), accepting).changes.should_fail_suite());
+        assert!(!add(&mut nights, simulated(910), FAILING).changes.should_fail_suite());
+        assert!(add(&mut nights, simulated(1_300), FAILING).changes.should_fail_suite());
     }
 
     #[test]
@@ -548,8 +549,8 @@ mod tests {
             add(&mut nights, night(7, seeds), FAILING).changes
         };
         let single = with_seeds(&[3]);
-        assert!(!single.fails() && single.uncertain.len() == 1);
-        assert!(with_seeds(&[3, 4]).fails());
+        assert!(!single.should_fail_suite() && single.uncertain.len() == 1);
+        assert!(with_seeds(&[3, 4]).should_fail_suite());
     }
 
     #[test]
@@ -559,9 +560,9 @@ mod tests {
             add(&mut nights, metrics(world, kind, 600), FAILING);
             add(&mut nights, metrics("real", kind, 1_200), FAILING).changes
         };
-        assert!(after("real", Kind::Failover).fails());
+        assert!(after("real", Kind::Failover).should_fail_suite());
         let latency = after("real", Kind::Latency);
-        assert!(!latency.fails() && latency.uncertain.len() == 1);
+        assert!(!latency.should_fail_suite() && latency.uncertain.len() == 1);
         assert_eq!(after("sealed", Kind::Failover).compared, 0);
     }
 
@@ -581,7 +582,8 @@ mod tests {
                 metrics.plans.insert(number);
                 night.metrics.insert(case.to_string(), metrics);
             }
-            night.changes = Changes::of(&number.to_string(), &night, &nights, FAILING);
+            night.changes =
+                Changes::since_earlier_runs(&number.to_string(), &night, &nights, FAILING);
             nights.insert(0, SuiteRunRecord { name: number.to_string(), record: night });
         }
         // A regression is repeated until its metric is back, so the nights of its start count.
@@ -600,7 +602,7 @@ mod tests {
         };
         let mut nights = Vec::new();
         assert!(add(&mut nights, on("fast", 1), FAILING).lacks_baseline());
-        assert!(!add(&mut nights, on("slow", 4), FAILING).changes.fails());
-        assert!(add(&mut nights, on("fast", 4), FAILING).changes.fails());
+        assert!(!add(&mut nights, on("slow", 4), FAILING).changes.should_fail_suite());
+        assert!(add(&mut nights, on("fast", 4), FAILING).changes.should_fail_suite());
     }
 }

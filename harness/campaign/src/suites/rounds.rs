@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use report::exit_code::Exit;
-use systems::seed::stream;
+use systems::seed::stream_seed;
 
 use super::definition::Case;
 use super::record::SuiteRunRecord;
@@ -21,7 +21,7 @@ fn job(case: &Case, seed: u64) -> Job {
     let id = &case.record.id;
     let mut name = id.replace(|sign: char| !sign.is_ascii_alphanumeric() && sign != '-', "_");
     if name.len() > NAME_MAX {
-        name = format!("{}-{:x}", &name[..NAME_MAX / 2], stream(0, id));
+        name = format!("{}-{:x}", &name[..NAME_MAX / 2], stream_seed(0, id));
     }
     let mut job = Job::new(id, case.spec.clone(), seed, format!("{name}-{seed}"));
     // Other runs would lower its throughput, and it would starve them.
@@ -33,8 +33,8 @@ fn job(case: &Case, seed: u64) -> Job {
 }
 
 /// The run that both versions of the system execute in the A/B pair with the number `pair`.
-pub(super) fn turn(case: &Case, seed: u64, pair: usize) -> Job {
-    job(case, stream(seed, &format!("turn {pair}")) % SEED_LIMIT)
+pub(super) fn ab_pair_job(case: &Case, seed: u64, pair: usize) -> Job {
+    job(case, stream_seed(seed, &format!("turn {pair}")) % SEED_LIMIT)
 }
 
 /// For each case that showed a defect the last time, a run with the same seed.
@@ -83,7 +83,8 @@ impl Rounds {
             let planned = case.spec.clone().duration(case.spec.time_limit.min(PLANNED_MAX));
             for number in 0..u64::from(case.record.seeds) {
                 let which = round * u64::from(case.record.seeds) + number;
-                let seed = stream(self.seed, &format!("{} {which}", case.record.id)) % SEED_LIMIT;
+                let seed =
+                    stream_seed(self.seed, &format!("{} {which}", case.record.id)) % SEED_LIMIT;
                 jobs.push(job(case, conclusive_seed(&planned, seed)));
             }
         }

@@ -11,7 +11,10 @@ use crate::executor::folder::CampaignFolder;
 pub(super) const FILE: &str = "sample/report.html";
 
 /// Copies the report of the valid run with the most faults, and returns the title of that run.
-pub(super) fn keep(record: &Record, night: &CampaignFolder) -> anyhow::Result<Option<String>> {
+pub(super) fn copy_sample_report(
+    record: &Record,
+    night: &CampaignFolder,
+) -> anyhow::Result<Option<String>> {
     let valid = record.runs.iter().filter(|run| run.exit() == Exit::Valid && run.folder.is_some());
     let Some(run) = valid.max_by_key(|run| run.faults_installed) else { return Ok(None) };
     let folder = night.path.join(run.folder.as_deref().unwrap_or_default());

@@ -1,6 +1,6 @@
 //! Fits the cases of a suite to the system of `--adapter`.
 
-use runner::run::prepare::fit::{needs_kept_data, refusal};
+use runner::run::prepare::fit::{needs_kept_data, refusal_reason};
 use runner::run::prepare::resolved::ResolvedRun;
 use runner::run::prepare::subject::Subject;
 use runner::run::prepare::warnings::{options_without_effect, warning};
@@ -48,7 +48,7 @@ fn reason_to_skip(case: &Case, is_built_in: bool) -> Result<Option<String>, BadU
     if case.record.variant.split(' ').any(names_system) {
         return Ok(Some("the case names its own system".to_owned()));
     }
-    if let Some(reason) = refusal(&case.spec) {
+    if let Some(reason) = refusal_reason(&case.spec) {
         return Ok(Some(reason));
     }
     // The options of its variant are the purpose of a case.

@@ -61,8 +61,8 @@ impl RunningSuite<'_> {
     fn planned(&self, job: Job) -> PlannedRun {
         let purpose = RunPurpose::Case(job.name.clone());
         let PlannedRun { job, mut plan } = PlannedRun::new(job, purpose);
-        if let Some(subject) = self.systems.of(&job.spec) {
-            combined::parts(&job.spec.workload)
+        if let Some(subject) = self.systems.system_for(&job.spec) {
+            combined::workload_names(&job.spec.workload)
                 .for_each(|it| plan.expected.expect(&subject.adapter_file, it, &job.name));
         }
         PlannedRun { job, plan }
@@ -90,7 +90,7 @@ impl RunSource for RunningSuite<'_> {
         let mut run = RunRecord::clone(&ended.record);
         run.evidence = run.evidence.map(|_| feedback.outcome.evidence.clone());
         run.portable_command =
-            Some(portable_command::relative(&run.command)).filter(|it| *it != run.command);
+            Some(portable_command::relativize_paths(&run.command)).filter(|it| *it != run.command);
         let outcome = Arc::new(RunOutcome::clone(feedback.outcome));
         let occurrences = Occurrence::all_of(&outcome, &self.record.campaign.accepted);
         super::record::mark_accepted(std::slice::from_mut(&mut run), &occurrences);
@@ -100,7 +100,7 @@ impl RunSource for RunningSuite<'_> {
 
     fn announce_runs(&mut self) {
         let from = std::mem::replace(&mut self.announced, self.record.runs.len());
-        self.record.runs[from..].iter().for_each(RunRecord::announce);
+        self.record.runs[from..].iter().for_each(RunRecord::print_progress);
     }
 
     fn is_save_due(&self) -> bool {

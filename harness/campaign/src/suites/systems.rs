@@ -44,7 +44,7 @@ impl Systems {
         self.0.values()
     }
 
-    pub(super) fn of(&self, spec: &RunSpec) -> Option<&Subject> {
+    pub(super) fn system_for(&self, spec: &RunSpec) -> Option<&Subject> {
         self.0.get(&(spec.system.clone(), spec.adapter.clone()))
     }
 
@@ -53,7 +53,7 @@ impl Systems {
         self.all().any(|it| it.adapter_file.external.is_some())
     }
 
-    pub(super) fn accepted(&self, file: &AcceptedFile) -> Result<Accepted, BadUsage> {
+    pub(super) fn accepted_findings(&self, file: &AcceptedFile) -> Result<Accepted, BadUsage> {
         let file = self.all().fold(file.clone(), |file, it| file.or_beside(it.adapter.as_deref()));
         self.all().try_fold(file.read()?, |all, it| all.and_documented(&it.adapter_file))
     }
@@ -66,7 +66,7 @@ impl Systems {
         untested: &mut Untested,
     ) -> Vec<Skipped> {
         let impossible = cases.extract_if(.., |Case { spec, .. }| {
-            let Some(Subject { adapter_file, .. }) = self.of(spec) else { return false };
+            let Some(Subject { adapter_file, .. }) = self.system_for(spec) else { return false };
             if !untested.check_run(machine, spec, adapter_file) {
                 return true;
             }
@@ -96,10 +96,14 @@ impl Systems {
     }
 
     /// The choices for experiments on each system: only the faults and the values of settings that the suite uses.
-    pub(super) fn baselines(&self, cases: &[Case]) -> BTreeMap<&'static str, ExperimentSpace> {
+    pub(super) fn experiment_spaces(
+        &self,
+        cases: &[Case],
+    ) -> BTreeMap<&'static str, ExperimentSpace> {
         let baseline = |subject: &Subject| {
-            let is_own =
-                |spec: &&RunSpec| self.of(spec).is_some_and(|it| it.name() == subject.name());
+            let is_own = |spec: &&RunSpec| {
+                self.system_for(spec).is_some_and(|it| it.name() == subject.name())
+            };
             let own = || cases.iter().map(|case| &case.spec).filter(is_own);
             let mut baseline = ExperimentSpace::new(&subject.adapter_file);
             baseline.restrict_faults(&Vec::from_iter(own().flat_map(faults).map(|kind| kind.name)));
@@ -114,15 +118,17 @@ impl Systems {
     }
 
     /// The groups of these cases that share their controls.
-    pub(super) fn controlled<'a>(
+    pub(super) fn control_groups<'a>(
         &self,
         cases: impl Iterator<Item = &'a Case>,
     ) -> Vec<ControlGroup<'_>> {
         let mut groups = BTreeMap::new();
-        for (spec, subject) in cases.filter_map(|case| Some((&case.spec, self.of(&case.spec)?))) {
-            let system = spec
-                .text("adapter")
-                .map_or(subject.name().to_owned(), |path| portable_command::relative(&path));
+        for (spec, subject) in
+            cases.filter_map(|case| Some((&case.spec, self.system_for(&case.spec)?)))
+        {
+            let system = spec.text("adapter").map_or(subject.name().to_owned(), |path| {
+                portable_command::relativize_paths(&path)
+            });
             let parts = [system, spec.world.to_string()].into_iter().chain(spec.settings.clone());
             let setting = Vec::from_iter(parts).join(", ");
             let new = ControlGroup {

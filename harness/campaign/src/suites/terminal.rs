@@ -7,13 +7,13 @@ use report::words;
 
 use super::definition::{Case, Suite};
 use super::record::{Record, Skipped};
-use super::split::planned;
+use super::split::planned_duration;
 use crate::evaluation::Evaluation;
 use crate::executor::folder::{CampaignFolder, INDEX};
 
 /// The expected time of all runs of one round, one after the other.
-pub(super) fn round(cases: &[Case]) -> Duration {
-    cases.iter().map(planned).sum()
+pub(super) fn expected_round_duration(cases: &[Case]) -> Duration {
+    cases.iter().map(planned_duration).sum()
 }
 
 /// The lines of `--list`.
@@ -25,13 +25,13 @@ pub(super) fn listing(suite: &Suite, skipped: &[Skipped]) -> String {
             case.workload,
             case.faults,
             case.arguments.join(" "),
-            words::counted(u64::from(case.seeds), "seed"),
+            words::format_count(u64::from(case.seeds), "seed"),
         ));
     }
-    let length = words::duration(round(&suite.cases).as_nanos() as u64);
+    let length = words::duration(expected_round_duration(&suite.cases).as_nanos() as u64);
     text.push_str(&format!(
         "{}, about {length} one after the other\n",
-        words::counted(suite.cases.len() as u64, "case")
+        words::format_count(suite.cases.len() as u64, "case")
     ));
     text.extend(skipped.iter().map(|skipped| format!("skipped: {skipped}\n")));
     text
@@ -44,7 +44,7 @@ pub(super) fn last_lines(
     night: &CampaignFolder,
     exit: Exit,
 ) -> String {
-    let [valid, invalid, other] = record.counts();
+    let [valid, invalid, other] = record.verdict_counts();
     let mut text = format!("suite {}: {}\n", record.suite, record.cases_run());
     if record.lacks_baseline() {
         text += "no baseline: no earlier suite run has these cases, so no metric was compared\n";
@@ -54,13 +54,13 @@ pub(super) fn last_lines(
     if record.finished.is_none() {
         text += "stopped; the same command continues from here\n";
     } else if not_run > 0 {
-        text += &format!("not run, out of time: {}\n", words::counted(not_run as u64, "case"));
+        text += &format!("not run, out of time: {}\n", words::format_count(not_run as u64, "case"));
     }
-    let accepted = record.accepted();
+    let accepted = record.accepted_run_count();
     let of_accepted = if accepted > 0 { format!(", {accepted} accepted") } else { String::new() };
     text + &format!(
         "{}: {valid} valid, {invalid} invalid, {other} other{of_accepted}\nexit code {}\nindex       {}\n",
-        words::counted((valid + invalid + other + accepted) as u64, "run"),
+        words::format_count((valid + invalid + other + accepted) as u64, "run"),
         exit.code(),
         night.path.join(INDEX).display(),
     )

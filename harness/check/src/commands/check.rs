@@ -21,7 +21,7 @@ use crate::args::CheckArgs;
 use crate::checker::Checker;
 use crate::faults::{self, EVENT_STEP};
 use crate::history::{Source, is_foreign_run};
-use crate::judging::{CheckerPanicked, Job, Judged, Spent, judge};
+use crate::judging::{CheckerPanicked, Job, Judged, Spent, run_check_job};
 use crate::promise::{Part, expectations_of_run, parts_of_run};
 use crate::{initial, interrupt, manifest, table, text};
 
@@ -54,7 +54,7 @@ pub fn check(args: &CheckArgs, version: &str) -> anyhow::Result<Tally> {
         Some(path) => manifest::check(args, path),
         None => check_files(args, version),
     }
-    .map_err(text::error)
+    .map_err(text::sanitize_error)
 }
 
 fn check_files(args: &CheckArgs, version: &str) -> anyhow::Result<Tally> {
@@ -216,7 +216,7 @@ fn judge_and_tell(
     interrupted: &Arc<AtomicBool>,
     tally: &mut Tally,
 ) -> anyhow::Result<bool> {
-    let mut judged = judge(job, interrupted)?;
+    let mut judged = run_check_job(job, interrupted)?;
     let name = file.display().to_string();
     for note in &judged.notes {
         text::note(&name, note);
@@ -237,7 +237,7 @@ fn judge_and_tell(
         stdout::print(&json(&name, job, &judged)?, tally);
     } else {
         let colour = Colour::for_stream(&std::io::stdout());
-        stdout::print(&text::judged(&name, &judged, colour, width()), tally);
+        stdout::print(&text::render_verdict(&name, &judged, colour, width()), tally);
     }
     match &judged.contradiction {
         Some(contradiction) => {
@@ -285,7 +285,7 @@ fn page(file: &Path, job: &Job, judged: &Judged, version: &str) -> String {
         file: &file.display().to_string(),
         model: &job.model,
         property: job.checker.property(),
-        about: job.checker.about(),
+        about: job.checker.description(),
         operations: &judged.operations,
         notes: &notes,
         check: &check,

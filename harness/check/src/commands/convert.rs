@@ -18,7 +18,7 @@ const FIRST_EVENTS: usize = 10_000;
 
 /// Converts one event at a time. The result is unknown if there are no events, or if the output is closed early.
 pub fn convert(args: &ConvertArgs) -> anyhow::Result<Tally> {
-    convert_and_tell(args).map_err(text::error)
+    convert_and_tell(args).map_err(text::sanitize_error)
 }
 
 fn convert_and_tell(args: &ConvertArgs) -> anyhow::Result<Tally> {
@@ -76,7 +76,7 @@ fn convert_and_tell(args: &ConvertArgs) -> anyhow::Result<Tally> {
         text::note(&source.name(), "there is no event to convert");
         return Ok(Tally::default());
     }
-    Ok(Tally::done())
+    Ok(Tally::single_success())
 }
 
 /// Whether a write failed because the reader has closed the pipe, as `head` does.

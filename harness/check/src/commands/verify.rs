@@ -21,7 +21,7 @@ use crate::text;
 /// Verifies evidence against the history alone. The result is valid if the evidence is a proof, invalid if it is wrong,
 /// and unknown if it is inconclusive.
 pub fn verify(args: &VerifyArgs) -> anyhow::Result<Tally> {
-    verify_and_tell(args).map_err(text::error)
+    verify_and_tell(args).map_err(text::sanitize_error)
 }
 
 fn verify_and_tell(args: &VerifyArgs) -> anyhow::Result<Tally> {
@@ -65,7 +65,7 @@ fn verify_and_tell(args: &VerifyArgs) -> anyhow::Result<Tally> {
         Outcome::Unproved(why) => format!("  not proved  {}: {why}", finding.claim),
     }));
     for line in lines {
-        stdout::print(&format!("{}\n", shown::line(&line)), &mut tally);
+        stdout::print(&format!("{}\n", shown::shortened_line(&line)), &mut tally);
     }
     Ok(tally)
 }

@@ -14,7 +14,7 @@ use workloads::checker::transitions::TransitionsError;
 use workloads::checker::{Budget, CHECKERS, CheckOptions, Verdict, checker};
 use workloads::history::{Event, EventOrder, Process, Value, moments};
 use workloads::model::Initial;
-use workloads::plural::counted;
+use workloads::plural::format_count;
 
 use crate::args::WatchArgs;
 use crate::budget::CheckBudget;
@@ -94,7 +94,7 @@ impl StepsBack {
 /// not be checked.
 pub fn watch(args: &WatchArgs) -> anyhow::Result<Tally> {
     let judge = || judge_stream(args, watcher(args)?, &*interrupt::listen()?);
-    judge().map_err(text::error)
+    judge().map_err(text::sanitize_error)
 }
 
 fn judge_stream(
@@ -102,13 +102,13 @@ fn judge_stream(
     mut watcher: Watcher,
     interrupted: &AtomicBool,
 ) -> anyhow::Result<Tally> {
-    if watcher.watched() == Watched::Windows {
+    if watcher.mode() == Watched::Windows {
         output::note(
             "this model is checked in windows: the latest 20,000 operations are checked \
              together, and up to 100,000 at the end",
         );
     }
-    let pause = if watcher.watched() == Watched::Registers { PAUSE_OF_REGISTERS } else { PAUSE };
+    let pause = if watcher.mode() == Watched::Registers { PAUSE_OF_REGISTERS } else { PAUSE };
     let source = Source::new(&args.file, &args.reading)?.for_model(&args.model);
     let (sender, events) = sync_channel::<anyhow::Result<Event>>(EVENTS_MAX);
     let name = source.name();
@@ -164,7 +164,7 @@ fn judge_stream(
         // The clock is only read now and then, because events may come fast.
         if (number % 256 == 0 || found.is_empty()) && Instant::now() >= due {
             let began = Instant::now();
-            violations += examine_and_tell(&mut opening, &watcher.probe())?;
+            violations += examine_and_tell(&mut opening, &watcher.check_now())?;
             due = Instant::now() + began.elapsed().max(pause);
         }
     }
@@ -177,12 +177,12 @@ fn judge_stream(
         violations += tell(args, &ending.violations, &mut tally)?;
         (ending.verdict, ending.obstacles)
     } else {
-        violations += tell(args, &watcher.probe(), &mut tally)?;
+        violations += tell(args, &watcher.check_now(), &mut tally)?;
         let verdict = if violations > 0 { Verdict::Invalid } else { Verdict::Unknown };
         (verdict, vec!["interrupted before the stream ended".to_owned()])
     };
     // In another order, the same events may have no violation.
-    if let Some(doubt) = opening.doubt().or_else(|| steps_back.doubt(order)) {
+    if let Some(doubt) = opening.unknown_reason().or_else(|| steps_back.doubt(order)) {
         text::note(&name, &doubt);
         verdict = Verdict::Unknown;
     }
@@ -191,7 +191,7 @@ fn judge_stream(
     }
     text::note(
         &name,
-        &format!("{}, {}", counted(number, "event"), counted(violations, "violation")),
+        &format!("{}, {}", format_count(number, "event"), format_count(violations, "violation")),
     );
     tally.add(verdict.into());
     Ok(tally)
@@ -242,12 +242,12 @@ fn tell(args: &WatchArgs, violations: &[Violation], tally: &mut Tally) -> anyhow
         }
         let at =
             if *time == 0 { String::new() } else { format!(" at {}", moments::text(*time, 3)) };
-        let key = key
-            .as_ref()
-            .map_or(String::new(), |key| format!(", key {}", shown::line(&key.to_string())));
+        let key = key.as_ref().map_or(String::new(), |key| {
+            format!(", key {}", shown::shortened_line(&key.to_string()))
+        });
         let mut text = format!("violation, proved by event {index}{at}{key}:\n");
         for (number, step) in (1..).zip(explanation) {
-            text += &format!("  {number}. {}\n", shown::line(step));
+            text += &format!("  {number}. {}\n", shown::shortened_line(step));
         }
         stdout::print(&text, tally);
     }

@@ -15,7 +15,7 @@ use workloads::history::Value;
 use workloads::plural::count;
 
 use super::Question;
-use super::overflow::guarded;
+use super::overflow::with_overflow_guard;
 use crate::history::read_text;
 
 /// Maximum number of states that an object may have after an operation.
@@ -66,7 +66,7 @@ impl Jq {
             hint: look for a function that calls itself without end; reduce and foreach need no stack\n",
             one_line(&path.display().to_string())
         );
-        let filter = guarded(&too_deep, || Jq::compile(path, &text))?;
+        let filter = with_overflow_guard(&too_deep, || Jq::compile(path, &text))?;
         Ok(Jq { filter, too_deep })
     }
 
@@ -130,7 +130,7 @@ impl Transitions for Jq {
         let question =
             serde_json::to_vec(&Question::new(state, call)).map_err(|error| error.to_string())?;
         let run = AssertUnwindSafe(|| self.states(&question));
-        match guarded(&self.too_deep, || catch_unwind(run)) {
+        match with_overflow_guard(&self.too_deep, || catch_unwind(run)) {
             Ok(states) => states,
             Err(cause) if cause.is::<TooManySteps>() => Err(format!(
                 "no answer after {} steps\nhint: look for a loop or a recursion without end",

@@ -21,7 +21,7 @@ static PREVIOUS: OnceLock<Option<SigAction>> = OnceLock::new();
 
 /// Runs `work`, which has only safe code. If its stack overflows, the process prints `message` and
 /// ends.
-pub(super) fn guarded<T>(message: &str, work: impl FnOnce() -> T) -> T {
+pub(super) fn with_overflow_guard<T>(message: &str, work: impl FnOnce() -> T) -> T {
     struct Guard;
 
     impl Drop for Guard {

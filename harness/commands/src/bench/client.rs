@@ -90,7 +90,7 @@ impl LoadClient for EtcdClient {
     async fn connect(address: SocketAddr, clients: usize) -> Result<Vec<EtcdClient>, LoadError> {
         let failed = |error: tonic::transport::Error| LoadError::Connect {
             address,
-            reason: platform::output::chain(&error),
+            reason: platform::output::format_error_chain(&error),
         };
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
             .map_err(failed)?
@@ -114,5 +114,5 @@ impl LoadClient for EtcdClient {
 }
 
 fn refused(error: &(dyn std::error::Error + 'static)) -> LoadError {
-    LoadError::Refused(platform::output::chain(error))
+    LoadError::Refused(platform::output::format_error_chain(error))
 }

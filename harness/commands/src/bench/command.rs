@@ -132,7 +132,7 @@ pub(crate) async fn measure(args: BenchArgs) -> Result<::report::exit_code::Tall
         Ok(()) => Vec::new(),
         // Without a complete round there is only the error to report.
         Err(error) if bench.rounds.is_empty() => return Err(error),
-        Err(error) => vec![output::chain(&error)],
+        Err(error) => vec![output::format_error_chain(&error)],
     };
     let names: Vec<&'static str> = systems.iter().map(|system| system.name).collect();
     let loads = loads(&args);
@@ -150,7 +150,7 @@ pub(crate) async fn measure(args: BenchArgs) -> Result<::report::exit_code::Tall
         started: started.strftime("%Y-%m-%dT%H:%M:%SZ").to_string(),
         version: runner::host::version(),
         optimised: runner::host::is_optimised(),
-        command: runner::run::command_line::command(args.seed),
+        command: runner::run::command_line::repeat_command(args.seed),
         options: args.clone(),
         host,
         file_system,
@@ -158,7 +158,7 @@ pub(crate) async fn measure(args: BenchArgs) -> Result<::report::exit_code::Tall
         ratio,
         unary_ratio,
         medians: report::medians(&bench.rounds, &loads, &names),
-        interrupted: bench.stop.requested(),
+        interrupted: bench.stop.is_requested(),
         rounds: bench.rounds,
         findings,
         failures,
@@ -192,7 +192,7 @@ impl Bench<'_> {
                     order.reverse();
                 }
                 for row in order {
-                    if self.stop.requested() {
+                    if self.stop.is_requested() {
                         return Ok(());
                     }
                     let Some(mut measured) = self.measure(cell, row).await? else {

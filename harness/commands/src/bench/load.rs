@@ -15,7 +15,7 @@ use rand::SeedableRng;
 use rand::rand_core::Rng;
 use rand_chacha::ChaCha8Rng;
 use report::latency::LatencyHistogram;
-use systems::seed::stream;
+use systems::seed::stream_seed;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::LocalSet;
 
@@ -122,7 +122,7 @@ pub(super) struct Load {
 impl Data {
     /// Draws keys of 16 bytes and values of this size.
     pub(super) fn new(keys: usize, value_bytes: usize, seed: u64) -> Data {
-        let mut random = ChaCha8Rng::seed_from_u64(stream(seed, "values"));
+        let mut random = ChaCha8Rng::seed_from_u64(stream_seed(seed, "values"));
         let mut value = || {
             let mut bytes = vec![0; value_bytes];
             random.fill_bytes(&mut bytes);
@@ -277,7 +277,7 @@ async fn drive<C: LoadClient>(
 ) -> Tally {
     let tally = Rc::new(RefCell::new(Tally::default()));
     // Random operations, so that the clients do not run in step.
-    let seed = stream(plan.seed, "clients").wrapping_add(thread << 32);
+    let seed = stream_seed(plan.seed, "clients").wrapping_add(thread << 32);
     let tasks: Vec<_> = clients
         .into_iter()
         .enumerate()

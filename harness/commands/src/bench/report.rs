@@ -219,13 +219,13 @@ pub(super) fn ratios(
 
 impl Report {
     /// Number of measurements that the options ask for.
-    pub(super) fn expected(&self) -> usize {
+    pub(super) fn expected_measurement_count(&self) -> usize {
         let loads = self.options.operations.len() * self.options.clients.len();
         loads * self.systems.len() * self.options.rounds as usize
     }
 
     /// Number of measurements in which an operation succeeded.
-    pub(super) fn measured(&self) -> usize {
+    pub(super) fn successful_measurement_count(&self) -> usize {
         self.rounds.iter().filter(|round| round.completed > 0).count()
     }
 }
@@ -233,8 +233,8 @@ impl Report {
 impl Report {
     /// Counts its measurements, the nodes that ended by themselves, and the failures of the bench.
     pub(super) fn tally(&self) -> Tally {
-        let mut tally = Tally::planned(self.expected() as u64);
-        tally.add_many(Exit::Valid, self.measured() as u64);
+        let mut tally = Tally::planned(self.expected_measurement_count() as u64);
+        tally.add_many(Exit::Valid, self.successful_measurement_count() as u64);
         tally.add_many(Exit::Invalid, self.findings.len() as u64);
         tally.add_many(Exit::HarnessFailure, self.failures.len() as u64);
         tally

@@ -10,7 +10,7 @@ use platform::loopback::Direct;
 use platform::{NodeId, PlatformError, ProcessState};
 use proto::client::Travel;
 use runner::run::nodes::cluster::{Cluster, ClusterError};
-use runner::usage::{BadUsage, unknown};
+use runner::usage::{BadUsage, unknown_name_error};
 use systems::plain_etcd::{self, EtcdNodes};
 use systems::{Nodes, NotInstalled, OtherServer, ReadMode, Settings, StorageMode, SystemOptions};
 
@@ -270,7 +270,7 @@ fn store(args: &BenchArgs, bench: &str) -> Result<Arc<dyn Nodes>, SubjectError> 
     let name = Kind::Store.name();
     let entry = systems::system(name).ok_or_else(|| {
         let known = systems::SYSTEMS.iter().map(|entry| entry.name);
-        SubjectError::NoStore(unknown("system", name, known))
+        SubjectError::NoStore(unknown_name_error("system", name, known))
     })?;
     let system = (entry.build)(SystemOptions {
         cluster: bench.to_owned(),
@@ -284,7 +284,7 @@ fn store(args: &BenchArgs, bench: &str) -> Result<Arc<dyn Nodes>, SubjectError> 
         workload: "",
         settings: Settings::default(),
         adapter: None,
-        seed: systems::seed::stream(args.seed, "system"),
+        seed: systems::seed::stream_seed(args.seed, "system"),
         folder: None,
     });
     let system: Arc<dyn systems::System> = Arc::from(system);

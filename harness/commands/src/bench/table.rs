@@ -4,7 +4,7 @@ use std::fmt::Write;
 use std::time::Duration;
 
 use report::latency::LatencyPercentiles;
-use workloads::plural::{count, counted};
+use workloads::plural::{count, format_count};
 
 use super::report::{Measurement, Medians, Ratios, Report};
 
@@ -48,10 +48,10 @@ fn write_table(text: &mut String, report: &Report, path: &str) -> std::fmt::Resu
         text,
         "{}; {} each, values of {} bytes, {}, medians of {}",
         systems.join(" and "),
-        counted(u64::from(options.nodes), "node"),
+        format_count(u64::from(options.nodes), "node"),
         count(options.value_bytes as u64),
-        counted(options.keys as u64, "key"),
-        counted(u64::from(options.rounds), "round"),
+        format_count(options.keys as u64, "key"),
+        format_count(u64::from(options.rounds), "round"),
     )?;
     if let Some(file_system) = &report.file_system {
         writeln!(
@@ -154,7 +154,7 @@ fn notes(report: &Report) -> Vec<String> {
     if busy > 0 {
         notes.push(format!(
             "in {} the clients nearly saturated their threads; raise --client-threads",
-            counted(busy, "measurement")
+            format_count(busy, "measurement")
         ));
     }
     let disturbed =
@@ -163,7 +163,7 @@ fn notes(report: &Report) -> Vec<String> {
         notes.push(format!(
             "in {} the other system, which should have been idle, used more than \
              {IDLE_CORES_MAX} cores",
-            counted(disturbed, "measurement")
+            format_count(disturbed, "measurement")
         ));
     }
     if let Some(error) = report.rounds.iter().find_map(|round| round.first_error.as_deref()) {
@@ -171,13 +171,13 @@ fn notes(report: &Report) -> Vec<String> {
     }
     let unfinished: u64 = report.rounds.iter().map(|round| round.unfinished).sum();
     if unfinished > 0 {
-        notes.push(format!("{} without an answer", counted(unfinished, "operation")));
+        notes.push(format!("{} without an answer", format_count(unfinished, "operation")));
     }
-    if report.measured() < report.expected() {
+    if report.successful_measurement_count() < report.expected_measurement_count() {
         notes.push(format!(
             "only {} of {} planned measurements finished with at least one successful operation",
-            report.measured(),
-            report.expected()
+            report.successful_measurement_count(),
+            report.expected_measurement_count()
         ));
     }
     if report.interrupted {

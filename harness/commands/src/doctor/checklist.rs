@@ -36,15 +36,15 @@ impl Failure {
     }
 
     pub(super) fn from_error(error: &(dyn std::error::Error + 'static)) -> Failure {
-        Failure::new(output::chain(error))
+        Failure::new(output::format_error_chain(error))
     }
 
-    pub(super) fn hint(self, hint: impl ToString) -> Failure {
+    pub(super) fn with_hint(self, hint: impl ToString) -> Failure {
         Failure { hint: Some(hint.to_string()), ..self }
     }
 
     /// Adds quoted lines below a heading, if there are any.
-    pub(super) fn quote(mut self, heading: &str, lines: &str) -> Failure {
+    pub(super) fn with_quoted_lines(mut self, heading: &str, lines: &str) -> Failure {
         if !lines.trim().is_empty() {
             self.reason.push_str(&format!("\n{heading}:"));
             self.reason.extend(lines.lines().map(|line| format!("\n  | {line}")));
@@ -93,7 +93,7 @@ impl Checklist {
     }
 
     pub(super) fn is_stopped(&self) -> bool {
-        self.stop.as_ref().is_some_and(Stop::requested)
+        self.stop.as_ref().is_some_and(Stop::is_requested)
     }
 
     /// Tries a part, which describes its success in a few words.
@@ -123,7 +123,7 @@ impl Checklist {
         }
         self.failed.push(part.to_owned());
         let Failure { mut reason, mut hint } =
-            failure.quote("stderr of programs", &self.take_stderr());
+            failure.with_quoted_lines("stderr of programs", &self.take_stderr());
         let exits = self.cluster.as_ref().map(|it| it.crash_sentences()).unwrap_or_default();
         if !exits.is_empty() {
             reason = format!("{}\n{reason}", exits.join("\n"));
@@ -139,12 +139,12 @@ impl Checklist {
     }
 
     /// Names a part that the adapter file lacks, with its use.
-    pub(super) fn absent(&self, part: &str, benefit: &str) {
+    pub(super) fn print_absent(&self, part: &str, benefit: &str) {
         print_entry("absent", part, benefit);
     }
 
     /// Remembers an optional part that the adapter file lacks, for [`Checklist::print_optional`].
-    pub(super) fn optional(&mut self, part: &str) {
+    pub(super) fn record_missing_optional(&mut self, part: &str) {
         self.unset.push(part.to_owned());
     }
 
@@ -152,12 +152,15 @@ impl Checklist {
     pub(super) fn print_optional(&self) {
         if !self.unset.is_empty() {
             let parts = self.unset.join(", ");
-            self.absent("optional parts", &format!("{parts}; see docs/reference/adapter-file.md"));
+            self.print_absent(
+                "optional parts",
+                &format!("{parts}; see docs/reference/adapter-file.md"),
+            );
         }
     }
 
     /// Names a part that cannot be tried here, with the reason.
-    pub(super) fn untried(&self, part: &str, reason: &str) {
+    pub(super) fn print_untried(&self, part: &str, reason: &str) {
         print_entry("skip  ", part, reason);
     }
 
@@ -165,7 +168,7 @@ impl Checklist {
         print_entry("note  ", part, &output::one_line(text));
     }
 
-    pub(super) fn waiting(&self, text: &str) {
+    pub(super) fn print_waiting(&self, text: &str) {
         print_entry("wait  ", "", &output::one_line(&words::shorten(text, LINE_MAX)));
     }
 
@@ -178,7 +181,7 @@ impl Checklist {
         } else {
             (
                 Verdict::Valid,
-                format!("all {} that were tried work", words::counted(self.passed, "part")),
+                format!("all {} that were tried work", words::format_count(self.passed, "part")),
             )
         }
     }

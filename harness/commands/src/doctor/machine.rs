@@ -17,7 +17,11 @@ pub(super) fn table() -> anyhow::Result<String> {
         .map_or("yes".to_owned(), |MissingCapability { reason, remedy }| {
             format!("no   {reason}\n{:25}enable: {remedy}", "")
         });
-    Ok(format!("{:20}{simulated}\n{}", "simulation", platform::doctor(&machine.capabilities)))
+    Ok(format!(
+        "{:20}{simulated}\n{}",
+        "simulation",
+        platform::render_report(&machine.capabilities)
+    ))
 }
 
 /// Lists the execution modes and faults that this machine cannot offer the system. Returns whether its nodes can run.

@@ -115,7 +115,7 @@ impl DoctorArgs {
 pub fn run(args: &DoctorArgs) -> anyhow::Result<Tally> {
     if args.adapter.is_none() && args.system.is_none() {
         output::result(&machine::table()?);
-        return Ok(Tally::done());
+        return Ok(Tally::single_success());
     }
     let mut checklist = Checklist::default();
     if let Some(folder) = &args.programs {
@@ -130,11 +130,11 @@ pub fn run(args: &DoctorArgs) -> anyhow::Result<Tally> {
         Err(unknown_system) => return Err(unknown_system.into()),
     };
     campaign::acceptance::documented(&adapter_file)?;
-    let workloads = words::counted(adapter_file.offered_workloads().len() as u64, "workload");
+    let workloads = words::format_count(adapter_file.offered_workloads().len() as u64, "workload");
     checklist.pass("file", &format!("the system {} with {workloads}", adapter_file.name()));
     adapter_file.remarks().iter().for_each(|remark| checklist.note("file", remark));
     if adapter_file.translation().is_some() || adapter_file.has_own_load() {
-        adapter_file.roles().iter().for_each(|role| checklist.note("role", role));
+        adapter_file.describe_roles().iter().for_each(|role| checklist.note("role", role));
     }
     if !machine::check(&checklist, &adapter_file, &RunSpec::default().platform(args.platform))? {
         output::result("\nnot tried: this machine cannot run the system\n");
@@ -176,7 +176,7 @@ fn check_version(
     }
     match adapter_file.version().unwrap_or_default().as_str() {
         "" if adapter_file.is_built_in() || adapter_file.external.is_some() => {}
-        "" => checklist.optional("version"),
+        "" => checklist.record_missing_optional("version"),
         version => checklist.pass("version", version),
     }
     Ok(())
@@ -193,7 +193,7 @@ fn try_clusters(
     let workloads: Vec<&str> = args
         .workload
         .as_deref()
-        .map_or_else(offered, |names| runner::run::combined::parts(names).collect());
+        .map_or_else(offered, |names| runner::run::combined::workload_names(names).collect());
     let runs = workloads.iter().map(|workload| args.run_options(workload, adapter_file));
     let runs = runs.collect::<Result<Vec<_>, _>>()?;
     // The seed chooses the sequence of a template's commands.
@@ -228,7 +228,7 @@ fn try_clusters(
         let _ = trials.checklist.check("logs", || check_logs(&findings, &errors));
         nodes::list_agreement_rules(trials.checklist, agreements);
     } else if tried.is_ok() {
-        trials.checklist.untried("controls", "need nodes that the harness can kill");
+        trials.checklist.print_untried("controls", "need nodes that the harness can kill");
     }
     trials.checklist.release_stderr();
     Ok(trials.folder)
@@ -269,7 +269,9 @@ impl Trials<'_> {
         if result.is_ok() {
             let mut tried = trial.run(&self.chosen)?;
             // The system may be slow, or have refused writes until its first election.
-            if options.spec.control.is_none() && tried.needs_longer_load() && !self.stop.requested()
+            if options.spec.control.is_none()
+                && tried.needs_longer_load()
+                && !self.stop.is_requested()
             {
                 self.seen.findings.extend(trial.finish());
                 let load = Duration::from_nanos(tried.results.facts.end) + LOAD * 4;
@@ -326,7 +328,7 @@ impl Trials<'_> {
             }
         }
         for check in tried.results.waived.iter().filter(|it| seen.listed.insert(it.name.clone())) {
-            checklist.untried(&check.name, check.reason.as_deref().unwrap_or_default());
+            checklist.print_untried(&check.name, check.reason.as_deref().unwrap_or_default());
         }
         if trial.options.seed == 1 {
             seen.working.push((trial.options.clone(), Observed::of_run(&trial.folder.path())));
@@ -345,14 +347,14 @@ impl Trials<'_> {
             let spec = controls::of_workload(workload, &options.spec, true)?.out(&options.spec.out);
             let observed = match observed {
                 Some(observed) if !observed.has_failed() => observed,
-                _ if self.stop.requested() => break,
+                _ if self.stop.is_requested() => break,
                 _ => controls::with_attempts(&spec, |spec| self.make_control(spec))?,
             };
             let part = format!("control {}", workload.name);
             if observed == Observed::Missing {
                 let hint = observed.hint().unwrap_or_default();
                 let benefit = format!("suites and searches need this control to pass; {hint}");
-                self.checklist.absent(&part, &benefit);
+                self.checklist.print_absent(&part, &benefit);
             } else {
                 let _ = self.checklist.check(&part, || judge(&observed));
             }
@@ -370,7 +372,7 @@ impl Trials<'_> {
         };
         let observed = Observed::of_run(&trial.folder.path());
         let findings = trial.finish();
-        let is_last = observed.is_none() || !findings.is_empty() || self.stop.requested();
+        let is_last = observed.is_none() || !findings.is_empty() || self.stop.is_requested();
         self.seen.findings.extend(findings);
         Ok((observed.unwrap_or(Observed::NotMade { reason: summary }), is_last))
     }
@@ -382,8 +384,8 @@ fn try_running_cluster(checklist: &mut Checklist, trial: &Trial) -> Result<(), H
     }
     if !trial.is_external() {
         nodes::check_running_version(checklist, trial);
-        checklist.check("node.restart", || nodes::restart(trial))?;
-        checklist.check("exits.shutdown", || nodes::shutdown(trial))?;
+        checklist.check("node.restart", || nodes::try_restart(trial))?;
+        checklist.check("exits.shutdown", || nodes::try_shutdown(trial))?;
     }
     nodes::check_own_faults(checklist, trial)?;
     if trial.is_external() { Ok(()) } else { operators::check(checklist, trial) }
@@ -396,10 +398,10 @@ fn judge(observed: &Observed) -> Result<String, Failure> {
         && idle[check].is_empty()
     {
         let failure = Failure::new(format!("{check} never contacts a server; {sentence}"));
-        return Err(failure.hint("a check must fail if it cannot reach the system"));
+        return Err(failure.with_hint("a check must fail if it cannot reach the system"));
     }
     match observed.hint() {
-        Some(hint) => Err(Failure::new(sentence).hint(hint)),
+        Some(hint) => Err(Failure::new(sentence).with_hint(hint)),
         None if observed.has_failed() => Err(Failure::new(sentence)),
         None => Ok(sentence),
     }
@@ -409,13 +411,13 @@ fn check_logs(findings: &[String], errors: &[String]) -> Result<String, Failure>
     if findings.is_empty() {
         let mut seen = "no node ended by itself or logged a fatal line".to_owned();
         if let Some(first) = errors.first() {
-            let errors = words::counted(errors.len() as u64, "logged error");
+            let errors = words::format_count(errors.len() as u64, "logged error");
             seen += &format!("; not counted as violations: {errors}, such as {first}");
         }
         return Ok(seen);
     }
     let shown = &findings[..findings.len().min(checklist::TAIL_LINES)];
-    Err(Failure::new(shown.join("\n")).hint(
+    Err(Failure::new(shown.join("\n")).with_hint(
         "these are signs of a defect of the system, and every run would be invalid. \
          `logs.expected` and `exits.expected` allow harmless ones",
     ))

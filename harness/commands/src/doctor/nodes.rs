@@ -25,10 +25,10 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) fn check_digest(checklist: &mut Checklist, trial: &Trial) {
     let addresses = trial.cluster.addresses();
     if !trial.adapter_file.tells_states() {
-        return checklist.optional("replica.digest");
+        return checklist.record_missing_optional("replica.digest");
     }
     if addresses.len() == 1 {
-        return checklist.untried("replica.digest", "needs --nodes 2");
+        return checklist.print_untried("replica.digest", "needs --nodes 2");
     }
     // No other part depends on this one.
     let _ = checklist
@@ -44,7 +44,7 @@ fn compare_replicas(trial: &Trial) -> Result<String, Failure> {
             let failure =
                 Failure::new(format!("{node}: {}", reason.as_deref().unwrap_or("no answer")));
             return Err(if trial.adapter_file.has_digest() {
-                failure.hint("the command must print `POSITION DIGEST`, such as `1847 9f2c`")
+                failure.with_hint("the command must print `POSITION DIGEST`, such as `1847 9f2c`")
             } else {
                 trial.with_log(failure, node)
             });
@@ -68,26 +68,29 @@ fn compare_replicas(trial: &Trial) -> Result<String, Failure> {
     };
     let errors = trial.logged_errors();
     Err(Failure::new(check.reason.unwrap_or(check.summary))
-        .quote("positions and digests", &told.join("\n"))
-        .quote("the first errors in the logs", &errors[..errors.len().min(TAIL_LINES)].join("\n"))
-        .hint(hint))
+        .with_quoted_lines("positions and digests", &told.join("\n"))
+        .with_quoted_lines(
+            "the first errors in the logs",
+            &errors[..errors.len().min(TAIL_LINES)].join("\n"),
+        )
+        .with_hint(hint))
 }
 
 /// Checks that an upgrade can be confirmed. A run does that by the versions that the nodes report, or else by their
 /// executables.
 pub(super) fn check_running_version(checklist: &mut Checklist, trial: &Trial) {
     if trial.adapter_file.upgrade_program().is_none() && !trial.adapter_file.has_node_image() {
-        return checklist.optional("upgrade");
+        return checklist.record_missing_optional("upgrade");
     }
     let node = trial.first_served();
     match trial.block_on(trial.system.running_version(trial.cluster.address(node))) {
         Some(version) => checklist.pass("version.running", &format!("{node} runs {version}")),
         None if trial.adapter_file.has_running_version() => {
             let failure = Failure::new(format!("the command gives no version for {node}"))
-                .hint("it must exit with 0, and print text that `version.pattern` matches");
+                .with_hint("it must exit with 0, and print text that `version.pattern` matches");
             checklist.fail("version.running", failure);
         }
-        None => checklist.optional("version.running"),
+        None => checklist.record_missing_optional("version.running"),
     }
 }
 
@@ -96,23 +99,25 @@ pub(super) fn list_check(trial: &Trial, check: &Check) -> Result<String, Failure
     if check.verdict == Verdict::Valid {
         return Ok(check.summary.clone());
     }
-    let last = trial.cluster.served().last().copied().unwrap_or(NodeId(1));
+    let last = trial.cluster.client_facing_nodes().last().copied().unwrap_or(NodeId(1));
     let reason = check.reason.as_deref().unwrap_or_default().replace("; if ", "\nhint: if ");
     Err(trial.with_log(Failure::new(format!("{}:\n{reason}", check.summary)), last))
 }
 
 /// Kills the leader, and starts it again.
-pub(super) fn restart(trial: &Trial) -> Result<String, Failure> {
-    let node = trial.target(trial.leader(), Exposure::Kill);
+pub(super) fn try_restart(trial: &Trial) -> Result<String, Failure> {
+    let node = trial.fault_target(trial.leader(), Exposure::Kill);
     trial.platform.process().kill(node).map_err(Failure::new)?;
     start_again(trial, node)?;
     Ok(format!("{node} serves again after SIGKILL"))
 }
 
 /// Ends a node by SIGTERM, and starts it again.
-pub(super) fn shutdown(trial: &Trial) -> Result<String, Failure> {
-    let node =
-        trial.target(trial.cluster.served().last().copied().unwrap_or(NodeId(1)), Exposure::Stop);
+pub(super) fn try_shutdown(trial: &Trial) -> Result<String, Failure> {
+    let node = trial.fault_target(
+        trial.cluster.client_facing_nodes().last().copied().unwrap_or(NodeId(1)),
+        Exposure::Stop,
+    );
     if trial.cluster.has_crashed_node() {
         return Err(Failure::new("so the shutdown was not tried"));
     }
@@ -123,12 +128,12 @@ pub(super) fn shutdown(trial: &Trial) -> Result<String, Failure> {
         _ => KILLED,
     };
     let failure = if status == KILLED {
-        Failure::new(format!("{node} did not end within {SHUTDOWN_TIMEOUT:?} after SIGTERM")).hint(
+        Failure::new(format!("{node} did not end within {SHUTDOWN_TIMEOUT:?} after SIGTERM")).with_hint(
             "the server ignores the signal or hangs in its shutdown, or a script has started it \
              without `exec` and does not forward the signal",
         )
     } else {
-        Failure::new(format!("{node} ended with status {status} after SIGTERM")).hint(format!(
+        Failure::new(format!("{node} ended with status {status} after SIGTERM")).with_hint(format!(
             "if that is its normal exit status, set `shutdown = {status}` in [exits]"
         ))
     };
@@ -142,7 +147,7 @@ pub(super) fn shutdown(trial: &Trial) -> Result<String, Failure> {
 fn start_again(trial: &Trial, node: NodeId) -> Result<(), Failure> {
     let started = trial.control.restart(node).map_err(|error| Failure::from_error(&error));
     started.and_then(|_| trial.await_service(node)).map_err(|failure| {
-        trial.with_log(failure, node).hint(
+        trial.with_log(failure, node).with_hint(
             "a node must start on its old data. If that needs other arguments, set `node.restart`, \
              or use `first` in `node.start`; otherwise this is a defect of the system",
         )
@@ -153,13 +158,13 @@ fn start_again(trial: &Trial, node: NodeId) -> Result<(), Failure> {
 pub(super) fn check_own_faults(checklist: &mut Checklist, trial: &Trial) -> Result<(), Halted> {
     let faults = trial.system.own_faults();
     if faults.is_empty() {
-        checklist.optional("fault");
+        checklist.record_missing_optional("fault");
     }
     for fault in faults {
         checklist.check(&format!("fault {}", fault.name), || {
             let Some(fault) = &fault.commands else {
                 // As in a run, a command may fail on some nodes, or during an election.
-                let mut nodes = trial.cluster.served().iter().copied().cycle();
+                let mut nodes = trial.cluster.client_facing_nodes().iter().copied().cycle();
                 let give = || {
                     trial
                         .control
@@ -167,7 +172,7 @@ pub(super) fn check_own_faults(checklist: &mut Checklist, trial: &Trial) -> Resu
                 };
                 let output = trial.retry(CATCH_UP_TIMEOUT, give).map_err(|reason| {
                     Failure::new(reason)
-                        .hint("the command must succeed for some node of a healthy cluster")
+                        .with_hint("the command must succeed for some node of a healthy cluster")
                 })?;
                 return trial.await_all().map(|()| output);
             };
@@ -176,7 +181,7 @@ pub(super) fn check_own_faults(checklist: &mut Checklist, trial: &Trial) -> Resu
             installed.and(run_command("heal", &fault.heal))?;
             trial
                 .await_all()
-                .map_err(|failure| failure.hint("`heal` must undo all that `install` did"))?;
+                .map_err(|failure| failure.with_hint("`heal` must undo all that `install` did"))?;
             Ok("installed and healed".to_owned())
         })?;
     }
@@ -185,9 +190,9 @@ pub(super) fn check_own_faults(checklist: &mut Checklist, trial: &Trial) -> Resu
 
 fn run_command(field: &str, argv: &[String]) -> Result<(), Failure> {
     let finished = short_command::run(argv, COMMAND_TIMEOUT).map_err(|error| error.to_string());
-    finished.and_then(short_command::Finished::success).map(drop).map_err(|reason| {
+    finished.and_then(short_command::Finished::into_stdout).map(drop).map_err(|reason| {
         Failure::new(format!("fault.{field}: `{}`: {reason}", argv.join(" ")))
-            .hint("`install` and `heal` must exit with 0 once they have acted")
+            .with_hint("`install` and `heal` must exit with 0 once they have acted")
     })
 }
 
@@ -206,8 +211,8 @@ pub(super) fn list_agreement_rules(checklist: &mut Checklist, mut checks: Vec<Ch
         let _ =
             checklist.check(&format!("logs.{}", name.replacen(' ', ".", 1)), || match verdict {
                 Verdict::Valid => Ok(text),
-                Verdict::Unknown => Err(Failure::new(text).hint(reason.unwrap_or_default())),
-                Verdict::Invalid => Err(Failure::new(text).hint(
+                Verdict::Unknown => Err(Failure::new(text).with_hint(reason.unwrap_or_default())),
+                Verdict::Invalid => Err(Failure::new(text).with_hint(
                     "if the nodes are correct, the key needs a further group, such as \
                  `(?<key_shard>...)`, or the pattern lacks a group `value`",
                 )),

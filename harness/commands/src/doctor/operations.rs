@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use record::commands;
 use report::checklist::{self, AGREEMENT, CLUSTER, CONTROL, CRASH, LIMIT, REPLICAS, TERMS};
 use report::numbers::RecoveryOutcome;
-use report::operations::pair;
+use report::operations::pair_events;
 use report::terminal::{self, Colour};
 use report::words;
 use runner::run::logs::node_logs;
@@ -53,9 +53,9 @@ pub(super) fn check_workload(trial: &Trial, tried: &Tried) -> Result<String, Fai
         _ if missing.is_empty() && ignores_condition(trial, &tried.events) => Err(Failure::new(
             "a `cas` succeeded although it expected a value that was never written",
         )
-        .hint("the client must pass the expected value on, and answer `fail` if it differs")),
-        _ if missing.is_empty() => Ok(format!("a valid history of {}", words::list(&succeeded))),
-        _ => Err(trial.with_log(Failure::new(missing.join("\n")), trial.leader()).hint(format!(
+        .with_hint("the client must pass the expected value on, and answer `fail` if it differs")),
+        _ if missing.is_empty() => Ok(format!("a valid history of {}", words::join_with_and(&succeeded))),
+        _ => Err(trial.with_log(Failure::new(missing.join("\n")), trial.leader()).with_hint(format!(
             "the errors are those that the client gave. If the system has answered: {SHAPE_HINT}"
         ))),
     }
@@ -70,7 +70,7 @@ fn ignores_condition(trial: &Trial, events: &[Event]) -> bool {
         return false;
     };
     let cas = Invocation { f: "cas", key: last.key.clone(), value: [UNUSED, UNUSED + 1].into() };
-    let limit = trial.options.limits().total;
+    let limit = trial.options.operation_time_limits().total;
     let mut client = trial.client(trial.leader());
     let send = async {
         client.open().await.is_ok() && client.invoke(&cas, limit).await.kind == EventKind::Ok
@@ -88,15 +88,15 @@ fn explain(check: &Check, events: &[Event]) -> Failure {
         words::shorten(&serde_json::to_string(&event.value).unwrap_or_default(), VALUE_MAX)
     };
     let mut functions = BTreeSet::new();
-    let results = pair(events).into_iter().rev().filter_map(|operation| {
+    let results = pair_events(events).into_iter().rev().filter_map(|operation| {
         let result = operation.completion.filter(|it| it.kind == EventKind::Ok)?;
         let line = format!("{} {} gave {}", result.f, shown(operation.invocation), shown(result));
         functions.insert(&result.f).then_some(line)
     });
     Failure::new(terminal::check_text(&check, Colour::Never))
-        .quote("operations that show the problem", &Vec::from_iter(evidence).join("\n"))
-        .quote("the last results", &Vec::from_iter(results).join("\n"))
-        .hint(format!(
+        .with_quoted_lines("operations that show the problem", &Vec::from_iter(evidence).join("\n"))
+        .with_quoted_lines("the last results", &Vec::from_iter(results).join("\n"))
+        .with_hint(format!(
             "if these are the system's answers, it fails this workload without any fault. If the \
              client has changed them: {SHAPE_HINT}"
         ))
@@ -125,9 +125,9 @@ pub(super) fn list_commands(
             None => "did not end by itself".to_owned(),
         };
         let failure = Failure::new(reason)
-            .quote("its stdout", &output("stdout"))
-            .quote("its stderr", &output("stderr"))
-            .hint("every command must pass while there is no fault");
+            .with_quoted_lines("its stdout", &output("stdout"))
+            .with_quoted_lines("its stderr", &output("stderr"))
+            .with_hint("every command must pass while there is no fault");
         result = Err(checklist.fail(&part, failure));
     }
     match failed_check(tried) {

@@ -18,27 +18,27 @@ const GROUP: u32 = 0;
 
 pub(super) fn check(checklist: &mut Checklist, trial: &Trial) -> Result<(), Halted> {
     let has = |operator| trial.system.admin().is_some_and(|admin| admin.has_operator(operator));
-    let is_cluster = trial.cluster.served().len() >= 3;
+    let is_cluster = trial.cluster.client_facing_nodes().len() >= 3;
     if !has(Operator::Snapshot) {
-        checklist.optional("operators.snapshot");
+        checklist.record_missing_optional("operators.snapshot");
     } else {
         // The other commands do not depend on this one.
         let _ = checklist.check("operators.snapshot", || snapshot(trial));
     }
     if !has(Operator::Transfer) {
-        checklist.optional("operators.transfer");
+        checklist.record_missing_optional("operators.transfer");
     } else if is_cluster {
         let _ = checklist.check("operators.transfer", || transfer(trial));
     } else {
-        checklist.untried("operators.transfer", "needs --nodes 3");
+        checklist.print_untried("operators.transfer", "needs --nodes 3");
     }
     if !has(Operator::Members) {
-        checklist.optional("operators.members");
+        checklist.record_missing_optional("operators.members");
         return Ok(());
     }
     checklist.check("operators.members", || list_members(trial))?;
     if !is_cluster || trial.platform.name() != "namespaces" {
-        checklist.untried("operators.remove", "needs --nodes 3 and the platform namespaces");
+        checklist.print_untried("operators.remove", "needs --nodes 3 and the platform namespaces");
         return Ok(());
     }
     change_members(checklist, trial)?;
@@ -50,9 +50,9 @@ pub(super) fn check(checklist: &mut Checklist, trial: &Trial) -> Result<(), Halt
         "if a removed member cannot return, write `removed-can-return = false` in [operators]";
     let fault = trial
         .inject("membership shrink, one")
-        .map_err(|failure| checklist.fail(part, failure.hint(hint)))?;
+        .map_err(|failure| checklist.fail(part, failure.with_hint(hint)))?;
     match fault.reason {
-        Some(reason) => checklist.untried(part, &reason),
+        Some(reason) => checklist.print_untried(part, &reason),
         None => checklist.pass(part, &fault.description),
     }
     Ok(())
@@ -65,7 +65,7 @@ fn leader(trial: &Trial) -> Result<NodeId, Failure> {
 
 fn follower(trial: &Trial) -> Result<NodeId, Failure> {
     let leader = leader(trial)?;
-    let follower = trial.cluster.served().iter().rfind(|&&node| node != leader);
+    let follower = trial.cluster.client_facing_nodes().iter().rfind(|&&node| node != leader);
     follower.copied().ok_or_else(|| Failure::new("there is no follower"))
 }
 
@@ -105,7 +105,8 @@ fn snapshot(trial: &Trial) -> Result<String, Failure> {
         })
     });
     taken.map(|_| format!("{node} took a snapshot")).map_err(|reason| {
-        Failure::new(reason).hint("the command must make `target` take a snapshot, and exit with 0")
+        Failure::new(reason)
+            .with_hint("the command must make `target` take a snapshot, and exit with 0")
     })
 }
 
@@ -119,21 +120,22 @@ fn transfer(trial: &Trial) -> Result<String, Failure> {
         Err(format!("the command succeeded, but {target} does not lead"))
     });
     moved.map_err(|reason| {
-        Failure::new(reason).hint("the command must make `target` the leader, as its status shows")
+        Failure::new(reason)
+            .with_hint("the command must make `target` the leader, as its status shows")
     })
 }
 
 fn list_members(trial: &Trial) -> Result<String, Failure> {
-    let nodes = trial.cluster.served();
+    let nodes = trial.cluster.client_facing_nodes();
     let listed = trial.retry(EFFECT_TIMEOUT, || {
         let members = members(trial)?;
-        match nodes.iter().find(|node| !members.get(node).is_some_and(|role| role.votes())) {
+        match nodes.iter().find(|node| !members.get(node).is_some_and(|role| role.is_voter())) {
             Some(node) => Err(format!("{node} is not listed as a leader or a voter")),
             None => Ok("all nodes vote".to_owned()),
         }
     });
     listed.map_err(|reason| {
-        Failure::new(reason).hint(
+        Failure::new(reason).with_hint(
             "the command must print a line `NODE ROLE` for each member, such as `n2 voter` or \
              `10.0.0.1 leader`",
         )
@@ -146,7 +148,7 @@ fn change_members(checklist: &mut Checklist, trial: &Trial) -> Result<(), Halted
     let control = &trial.control;
     let is_added_first = control.adds_before_start();
     if !control.has_learners() {
-        checklist.optional("operators.demote");
+        checklist.record_missing_optional("operators.demote");
     } else if !control.only_replaces_members() {
         checklist.check("operators.demote", || {
             let is_done = |role| role == Some(MemberRole::Learner);
@@ -168,7 +170,7 @@ fn change_members(checklist: &mut Checklist, trial: &Trial) -> Result<(), Halted
         control.restart_joining(node).map_err(Failure::new)?;
         let joined = restore(trial, node).and_then(|_| trial.await_service(node));
         joined.map(|()| format!("{node} joined without its data, and votes")).map_err(|failure| {
-            trial.with_log(failure, node).hint(
+            trial.with_log(failure, node).with_hint(
                 "a node without data is started with `node.join`, or with `joins` set. Set \
                  `operators.add-before-start` if it must be added before it starts",
             )
@@ -182,7 +184,7 @@ fn addition(trial: &Trial, node: NodeId) -> MemberChange {
 
 /// Adds and promotes a node until it votes.
 fn restore(trial: &Trial, node: NodeId) -> Result<String, Failure> {
-    let votes = |role: Option<MemberRole>| role.is_some_and(MemberRole::votes);
+    let votes = |role: Option<MemberRole>| role.is_some_and(MemberRole::is_voter);
     change(trial, node, "votes", votes, |role| match role {
         None => addition(trial, node),
         Some(_) => MemberChange::Promote { node },
@@ -210,6 +212,6 @@ fn change(
     });
     changed.map_err(|reason| {
         Failure::new(reason)
-            .hint("the command acts on `target`; `operators.members` must show the change")
+            .with_hint("the command acts on `target`; `operators.members` must show the change")
     })
 }

@@ -8,16 +8,16 @@ use super::checklist::Checklist;
 const LIMITS: &str = "limits";
 
 pub(super) fn name_lacks(checklist: &mut Checklist, adapter_file: &Adapter) {
-    lacks(adapter_file).into_iter().for_each(|part| checklist.optional(part));
+    lacks(adapter_file).into_iter().for_each(|part| checklist.record_missing_optional(part));
     if adapter_file.has_process_per_client() {
-        checklist.optional("client.concurrent");
+        checklist.record_missing_optional("client.concurrent");
     }
     for name in ["nodes", "without-operations"] {
         let is_general = adapter_file.run_options().any(|(own, _)| own == name);
         let values = adapter_file.hunt().options.get(name).filter(|_| !is_general);
         if !adapter_file.is_built_in() && values.is_some_and(|it| it.len() == 1 || name != "nodes")
         {
-            checklist.optional(&format!("options.{name}"));
+            checklist.record_missing_optional(&format!("options.{name}"));
         }
     }
 }

@@ -109,8 +109,9 @@ impl Trial {
         stop: Stop,
     ) -> anyhow::Result<Trial> {
         options.spec.out = root.to_owned();
-        let (folder, info) = run::begin(&options, &chosen.why, chosen.platform.notes())?;
-        let (system, cluster) = run::assemble(&options, chosen, &folder)?;
+        let (folder, info) =
+            run::create_run_folder(&options, &chosen.why, chosen.platform.notes())?;
+        let (system, cluster) = run::build_system_and_cluster(&options, chosen, &folder)?;
         Ok(Trial {
             adapter_file: options.adapter_file(),
             options,
@@ -137,7 +138,7 @@ impl Trial {
     }
 
     /// The node on which a fault of this class is tried: `usual`, or a server if `usual` is the load generator.
-    pub(super) fn target(&self, usual: NodeId, class: Exposure) -> NodeId {
+    pub(super) fn fault_target(&self, usual: NodeId, class: Exposure) -> NodeId {
         let is_exposed = |node: &NodeId| {
             self.cluster.service_of(*node).exposures.contains(&class)
                 && !self.cluster.has_finished(*node)
@@ -147,7 +148,7 @@ impl Trial {
     }
 
     pub(super) fn first_served(&self) -> NodeId {
-        self.cluster.served()[0]
+        self.cluster.client_facing_nodes()[0]
     }
 
     pub(super) fn is_external(&self) -> bool {
@@ -180,7 +181,7 @@ impl Trial {
                         )
                     });
                 if text != shown {
-                    checklist.waiting(&text);
+                    checklist.print_waiting(&text);
                     shown = text;
                 }
             }
@@ -209,8 +210,9 @@ impl Trial {
     fn success(&self, stage: Stage) -> Option<String> {
         match stage {
             Stage::Start => {
-                let nodes = words::counted(self.cluster.nodes().len() as u64, "node");
-                let services = self.adapter_file.legend().map(|legend| format!(" ({legend})"));
+                let nodes = words::format_count(self.cluster.nodes().len() as u64, "node");
+                let services =
+                    self.adapter_file.services_text().map(|legend| format!(" ({legend})"));
                 let seen = format!(
                     "{nodes} on the platform {}{}",
                     self.platform.name(),
@@ -223,7 +225,7 @@ impl Trial {
             Stage::Open => Some("for every node".to_owned()),
             Stage::Status => Some("every node answers".to_owned()),
             Stage::Leader => {
-                let nodes = self.cluster.served();
+                let nodes = self.cluster.client_facing_nodes();
                 let only = (nodes.len() == 1).then_some(nodes[0]);
                 let leader = only.or_else(|| self.control.leader_among(nodes));
                 let none = "every node claims to lead, so none is special".to_owned();
@@ -233,7 +235,7 @@ impl Trial {
     }
 
     fn open_clients(&self) -> Result<(), (Stage, Failure)> {
-        self.cluster.served().iter().try_for_each(|&node| {
+        self.cluster.client_facing_nodes().iter().try_for_each(|&node| {
             let mut client = self.client(node);
             let opened = self.block_on(async { timeout(OPEN_TIMEOUT, client.open()).await });
             let opened = opened
@@ -252,7 +254,7 @@ impl Trial {
                 };
                 let silence = silence.map(|silence| format!("\n{silence}"));
                 let reason = format!("client of {node}: {reason}{}", silence.unwrap_or_default());
-                (stage, self.with_log(Failure::new(reason), node).hint(hint))
+                (stage, self.with_log(Failure::new(reason), node).with_hint(hint))
             })
         })
     }
@@ -283,12 +285,12 @@ impl Trial {
                 (
                     Stage::Start,
                     self.with_log(failure, *node)
-                        .hint(self.system.start_hint(*node).as_deref().unwrap_or(hint)),
+                        .with_hint(self.system.start_hint(*node).as_deref().unwrap_or(hint)),
                 )
             }
             ClusterError::NotFormed { .. } => {
                 let hint = "the nodes answer, but `client.protocol` cannot set them up";
-                (Stage::Leader, self.with_log(Failure::from_error(error), first).hint(hint))
+                (Stage::Leader, self.with_log(Failure::from_error(error), first).with_hint(hint))
             }
             ClusterError::NotReady { detail, .. } if detail.contains("\nhint: ") => {
                 (Stage::Start, Failure::new(detail))
@@ -299,7 +301,10 @@ impl Trial {
                 {
                     let hint =
                         "the command is retried until it exits with 0, within `node.start-timeout`";
-                    return (Stage::Init, self.with_log(Failure::new(reason), first).hint(hint));
+                    return (
+                        Stage::Init,
+                        self.with_log(Failure::new(reason), first).with_hint(hint),
+                    );
                 }
                 let failed = self.open_clients().and_then(|()| self.ask_statuses());
                 failed.err().unwrap_or_else(|| {
@@ -307,18 +312,19 @@ impl Trial {
                     if self.control.leader().is_some() {
                         let hint = "every node answers now, and there is a leader. A slow start \
                                     needs a longer `node.start-timeout`";
-                        return (Stage::Start, self.with_log(failure, first).hint(hint));
+                        return (Stage::Start, self.with_log(failure, first).with_hint(hint));
                     }
                     let hint = "the status of one node must have \"leads\":true, or that of all in a \
                         system without a leader. A slow election needs a longer `node.start-timeout`";
-                    (Stage::Leader, self.with_log(failure, first).hint(hint))
+                    (Stage::Leader, self.with_log(failure, first).with_hint(hint))
                 })
             }
         }
     }
 
     fn ask_statuses(&self) -> Result<(), (Stage, Failure)> {
-        let Some(&node) = self.cluster.served().iter().find(|&&node| !self.control.serves(node))
+        let Some(&node) =
+            self.cluster.client_facing_nodes().iter().find(|&&node| !self.control.serves(node))
         else {
             return Ok(());
         };
@@ -327,14 +333,14 @@ impl Trial {
         Err(match self.silence(node).filter(|_| !self.is_external()) {
             Some(silence) => {
                 let failure = Failure::new(format!("{silence}\n{reason}"));
-                (Stage::Start, self.with_log(failure, node).hint(LISTEN_HINT))
+                (Stage::Start, self.with_log(failure, node).with_hint(LISTEN_HINT))
             }
             None if self.is_refusal(&reason) => {
-                (Stage::Status, self.with_log(Failure::new(reason), node).hint(NOT_READY_HINT))
+                (Stage::Status, self.with_log(Failure::new(reason), node).with_hint(NOT_READY_HINT))
             }
             None => {
                 let hint = "a ready node answers `status` with a line such as {\"type\":\"ok\",\"leads\":false}";
-                (Stage::Status, self.with_log(Failure::new(reason), node).hint(hint))
+                (Stage::Status, self.with_log(Failure::new(reason), node).with_hint(hint))
             }
         })
     }
@@ -353,7 +359,7 @@ impl Trial {
         let mut stop = self.stop.clone();
         self.block_on(async {
             tokio::select! {
-                started = self.cluster.start() => started.map_err(|error| output::chain(&error)),
+                started = self.cluster.start() => started.map_err(|error| output::format_error_chain(&error)),
                 () = stop.wait() => Err("stopped".to_owned()),
             }
         })
@@ -364,12 +370,19 @@ impl Trial {
         let Trial { options, system, cluster, folder, .. } = self;
         let setting = run::Setting { options, chosen, run_folder: folder };
         let progress = ProgressPrinter::new(true, options.spec.time_limit);
-        let mut recorded =
-            self.block_on(run::record(setting, system, cluster, progress, self.stop.clone()))?;
+        let mut recorded = self.block_on(run::run_recorded_phases(
+            setting,
+            system,
+            cluster,
+            progress,
+            self.stop.clone(),
+        ))?;
         system.flush_assertions().map_err(anyhow::Error::msg)?;
         let events = recorded.events.clone();
         let path = folder.path();
-        let results = self.block_on(run::judge(options, &self.info, &mut recorded, &path)).results;
+        let results = self
+            .block_on(run::check_recorded_data(options, &self.info, &mut recorded, &path))
+            .results;
         Ok(Tried { results, events })
     }
 
@@ -382,7 +395,7 @@ impl Trial {
         let plan = scenario::planned(&[step], &setting).map_err(Failure::new)?;
         let control =
             ClusterControl { cluster: self.cluster.clone(), clients: PausableClients::default() };
-        let nodes = self.cluster.served().to_vec();
+        let nodes = self.cluster.client_facing_nodes().to_vec();
         let mut injector =
             Injector::new(self.platform.clone(), Arc::new(control), nodes, plan, Instant::now());
         let records = [Action::Install(0), Action::HealAll].map(|action| injector.perform(action));
@@ -396,7 +409,7 @@ impl Trial {
 
     /// Waits until all nodes answer and the cluster has a leader.
     pub(super) fn await_all(&self) -> Result<(), Failure> {
-        self.cluster.served().iter().try_for_each(|&node| {
+        self.cluster.client_facing_nodes().iter().try_for_each(|&node| {
             self.await_service(node).map_err(|failure| self.with_log(failure, node))
         })
     }
@@ -419,7 +432,10 @@ impl Trial {
         if !log.exists() {
             return failure;
         }
-        failure.quote(&format!("the end of the log of {node}"), &final_lines(&log, TAIL_LINES))
+        failure.with_quoted_lines(
+            &format!("the end of the log of {node}"),
+            &final_lines(&log, TAIL_LINES),
+        )
     }
 
     /// Waits until a node answers and the cluster has a leader. A node that has ended fails at once.
@@ -455,7 +471,7 @@ impl Trial {
             match attempt() {
                 Err(_)
                     if Instant::now() < deadline
-                        && !self.stop.requested()
+                        && !self.stop.is_requested()
                         && !self.cluster.has_crashed_node() =>
                 {
                     std::thread::sleep(RETRY_INTERVAL);
@@ -467,7 +483,7 @@ impl Trial {
 
     /// Stops the nodes. Describes each node that ended by itself or logged a fatal line.
     pub(super) fn finish(&self) -> Vec<String> {
-        self.block_on(run::release(&self.options, &self.system, &self.cluster));
+        self.block_on(run::remove_run_data(&self.options, &self.system, &self.cluster));
         self.cluster.stop()
     }
 }

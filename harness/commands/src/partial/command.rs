@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use campaign::executor::child_runs::ChildRuns;
-use campaign::executor::folder::{CampaignFolders, INDEX, now};
+use campaign::executor::folder::{CampaignFolders, INDEX, timestamp_now};
 use campaign::executor::jobs::{EndedJob, Job, execute_one};
 use campaign::executor::seeds::SEED_LIMIT;
 use clap::Args;
@@ -12,12 +12,12 @@ use report::exit_code::{Exit, Tally};
 use report::files;
 use runner::failure::FaultEffects;
 use runner::run::RunSpec;
-use runner::run::prepare::fit::refusal;
+use runner::run::prepare::fit::refusal_reason;
 use runner::run::prepare::subject::Subject;
 use runner::run::process::relative_paths;
 use runner::usage::BadUsage;
 use serde::Serialize;
-use systems::seed::stream;
+use systems::seed::stream_seed;
 
 use super::measure::{Cell, Effect};
 use super::page;
@@ -75,12 +75,12 @@ pub fn run(args: &PartialSpec) -> anyhow::Result<Tally> {
     let subjects: Vec<Subject> = own.chain(built_in).collect::<Result<_, _>>()?;
     for subject in &subjects {
         for scenario in SCENARIOS {
-            if let Some(reason) = refusal(&spec(subject, scenario)?) {
+            if let Some(reason) = refusal_reason(&spec(subject, scenario)?) {
                 return Err(BadUsage(format!("{} in {scenario}: {reason}", subject.name())).into());
             }
         }
     }
-    let started = now();
+    let started = timestamp_now();
     let folder = CampaignFolders::new(&args.out, GROUP)?.create()?;
     let seed = args.seed.unwrap_or_else(runner::run::spec::random_seed);
     let version = runner::host::version();
@@ -106,11 +106,11 @@ pub fn run(args: &PartialSpec) -> anyhow::Result<Tally> {
                 subject.name()
             );
             for number in 0..args.runs {
-                let seed = stream(seed, &format!("{name} {number}")) % SEED_LIMIT;
+                let seed = stream_seed(seed, &format!("{name} {number}")) % SEED_LIMIT;
                 let job =
                     Job::new(&name, spec.clone(), seed, format!("{system}-{scenario}-{seed}"));
                 let Some(ended) = execute_one(&runs, &folder.path, job)? else { break };
-                ended.record.announce();
+                ended.record.print_progress();
                 let effect = effect(&folder.path, &ended);
                 tally.add(share(ended.record.exit(), effect.is_ok()));
                 match effect {
@@ -186,7 +186,10 @@ fn text(table: &Table) -> String {
         let changes = cell.leader_changes();
         let scenario = cell.scenario;
         let system = &cell.system;
-        text += &format!("{scenario:<21} {system:<10} {down:<24} {changes:<15} {}\n", cell.lost());
+        text += &format!(
+            "{scenario:<21} {system:<10} {down:<24} {changes:<15} {}\n",
+            cell.lost_count_text()
+        );
         for failure in &cell.failures {
             text += &format!("  a run without a result: {failure}\n");
         }

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use record::FaultOutcome;
 use report::recorded_run::{self, ReadRunError, RecordedRun};
-use report::results::{RoleSample, elections};
+use report::results::{RoleSample, election_times};
 use report::words;
 use serde::Serialize;
 use workloads::checker::Check;
@@ -55,7 +55,7 @@ impl Effect {
 /// Number of leader changes between two times. If several nodes believe they lead, the one with the highest term
 /// counts.
 fn leader_changes(samples: &[RoleSample], from: u64, to: u64) -> u64 {
-    elections(samples).iter().filter(|time| (from..=to).contains(*time)).count() as u64
+    election_times(samples).iter().filter(|time| (from..=to).contains(*time)).count() as u64
 }
 
 fn lost(check: &Check) -> Option<u64> {
@@ -90,7 +90,7 @@ impl Cell {
     }
 
     /// The number of lost elements in all runs.
-    pub(super) fn lost(&self) -> String {
+    pub(super) fn lost_count_text(&self) -> String {
         let lost = self.effects.iter().filter_map(|effect| effect.lost).reduce(u64::saturating_add);
         lost.map_or(NOT_MEASURED.to_owned(), words::count)
     }

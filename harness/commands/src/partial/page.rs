@@ -47,10 +47,10 @@ fn row(cell: &Cell) -> Markup {
     html! {
         tr {
             th scope="row" { (cell.system) }
-            td { (cell.without_service()) } td { (cell.leader_changes()) } td { (cell.lost()) }
+            td { (cell.without_service()) } td { (cell.leader_changes()) } td { (cell.lost_count_text()) }
             td {
                 @for effect in &cell.effects {
-                    a href=(report_link(&effect.folder)) { (Exit::from_code(effect.exit_code).word()) } " "
+                    a href=(report_link(&effect.folder)) { (Exit::from_code(effect.exit_code).label()) } " "
                 }
                 @for failure in &cell.failures { span.small { (failure) } }
             }

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use campaign::executor::child_runs::ChildRuns;
-use campaign::executor::folder::{CampaignFolder, CampaignFolders, INDEX, now};
+use campaign::executor::folder::{CampaignFolder, CampaignFolders, INDEX, timestamp_now};
 use campaign::executor::jobs::{Job, execute_one};
 use campaign::executor::seeds::SEED_LIMIT;
 use clap::Args;
@@ -12,11 +12,11 @@ use record::program;
 use report::exit_code::Tally;
 use report::files;
 use runner::run::World;
-use runner::run::prepare::fit::refusal;
+use runner::run::prepare::fit::refusal_reason;
 use runner::run::prepare::subject::Subject;
 use runner::run::process::relative_paths;
-use runner::usage::{BadUsage, unknown};
-use systems::seed::stream;
+use runner::usage::{BadUsage, unknown_name_error};
+use systems::seed::stream_seed;
 
 use super::page;
 use super::record::{FindingsRecord, RowRecord, Status};
@@ -58,7 +58,7 @@ pub fn run(args: &FindingsSpec) -> anyhow::Result<Tally> {
     for name in &args.only {
         if !all.iter().any(|row| row.is_meant(std::slice::from_ref(name))) {
             let known = all.iter().map(|row| row.name.as_str());
-            return Err(unknown("finding", name, known).into());
+            return Err(unknown_name_error("finding", name, known).into());
         }
     }
     let meant = match &args.adapter {
@@ -68,9 +68,9 @@ pub fn run(args: &FindingsSpec) -> anyhow::Result<Tally> {
     let meant: Vec<Row> = meant.into_iter().map(|row| row.in_world(args.world)).collect();
     if args.list {
         output::result(&listing(&meant)?);
-        return Ok(Tally::done());
+        return Ok(Tally::single_success());
     }
-    let started = now();
+    let started = timestamp_now();
     let night = CampaignFolders::new(&args.out, GROUP)?.create()?;
     let rows = meant.into_iter().map(|row| {
         let command = row.command()?;
@@ -92,7 +92,7 @@ pub fn run(args: &FindingsSpec) -> anyhow::Result<Tally> {
             make_runs(&runs, &night, args.runs, &mut record, position)?;
         }
     }
-    record.finished = (!runs.is_stopped()).then(now);
+    record.finished = (!runs.is_stopped()).then(timestamp_now);
     save(&night, &record)?;
     relative_paths::print(&summary(&record, &night));
     Ok(record.tally())
@@ -114,7 +114,11 @@ fn rows_on(subject: &Subject, all: Vec<Row>, only: &[String]) -> Result<Vec<Row>
         }
         (only, _) => only.to_vec(),
     };
-    Ok(all.into_iter().filter(|row| row.is_meant(&only)).map(|row| row.on(subject)).collect())
+    Ok(all
+        .into_iter()
+        .filter(|row| row.is_meant(&only))
+        .map(|row| row.with_subject(subject))
+        .collect())
 }
 
 /// Executes the runs of one row: all of them, or until the anomaly is found.
@@ -133,10 +137,10 @@ fn make_runs(
         Expected::Invalid => row.attempts,
     });
     for attempt in 0..most {
-        let seed = stream(record.seed, &format!("{name} {attempt}")) % SEED_LIMIT;
+        let seed = stream_seed(record.seed, &format!("{name} {attempt}")) % SEED_LIMIT;
         let job = Job::new(&name, spec.clone(), seed, format!("{name}-{seed}"));
         let Some(ended) = execute_one(runs, &night.path, job)? else { break };
-        ended.record.announce();
+        ended.record.print_progress();
         record.rows[position].add(ended);
         save(night, record)?;
         let row = &record.rows[position];
@@ -158,7 +162,7 @@ fn cannot_run(row: &Row) -> Option<String> {
             program::command()
         ));
     }
-    row.spec().map_or_else(|error| Some(error.to_string()), |spec| refusal(&spec))
+    row.spec().map_or_else(|error| Some(error.to_string()), |spec| refusal_reason(&spec))
 }
 
 fn save(night: &CampaignFolder, record: &FindingsRecord) -> Result<(), files::WriteError> {
@@ -176,7 +180,7 @@ fn listing(rows: &[Row]) -> anyhow::Result<String> {
         text.push_str(&format!("{}\n  {}\n", row.name, row.what));
         text.push_str(&format!("  expected {expected}, about {} a run\n", row.takes));
         if let Some(origin) = row.origin {
-            text.push_str(&format!("  {}: {}\n", origin.words(), row.source));
+            text.push_str(&format!("  {}: {}\n", origin.display_text(), row.source));
         }
         text.push_str(&format!("  {}\n", row.command()?));
         if let Some(reason) = cannot_run(row) {
@@ -190,9 +194,9 @@ fn listing(rows: &[Row]) -> anyhow::Result<String> {
 fn summary(record: &FindingsRecord, night: &CampaignFolder) -> String {
     let mut text = String::new();
     for row in &record.rows {
-        let word = row.status.words();
+        let word = row.status.display_text();
         let word = if row.status == Status::NotAsExpected { &word.to_uppercase() } else { word };
-        text.push_str(&format!("{word:<15} {}  {}\n", row.row.name, row.outcome()));
+        text.push_str(&format!("{word:<15} {}  {}\n", row.row.name, row.outcome_text()));
         let Some(shown) = &row.shown else { continue };
         text.push_str(&format!("  {}: {}\n", row.row.check, shown.summary));
         for operation in &shown.operations {

@@ -1,11 +1,11 @@
 //! `index.html`: every finding with its explanation and its control run.
 
-use campaign::render::page::{page, report_link, sign, table};
+use campaign::render::page::{page, report_link, table, verdict_symbol};
 use maud::{Markup, html};
 use report::exit_code::Exit;
 use report::html::{verdict_class, verdict_mark};
 use workloads::checker::Verdict;
-use workloads::plural::counted;
+use workloads::plural::format_count;
 
 use super::record::{FindingsRecord, RowRecord, Status, Violation};
 use super::table::Expected;
@@ -51,7 +51,7 @@ fn hero(record: &FindingsRecord) -> Markup {
                 }
             }
             p.summary {
-                (counted(record.rows.len() as u64, "row")) ": "
+                (format_count(record.rows.len() as u64, "row")) ": "
                 (count(Status::AsExpected)) " as expected, "
                 (count(Status::NotAsExpected)) " not, "
                 (count(Status::Undecided)) " undecided, "
@@ -86,13 +86,13 @@ fn outcome(row: &RowRecord) -> Markup {
     let verdict = row.status.exit().verdict();
     html! {
         td class=(verdict_class(verdict)) {
-            span.cell-verdict { (sign(verdict)) " " (row.status.words()) }
+            span.cell-verdict { (verdict_symbol(verdict)) " " (row.status.display_text()) }
             @if let Some(reason) = &row.reason { span.small { (reason) } }
             @for run in &row.runs {
                 span.small {
                     @match &run.folder {
-                        Some(folder) => a href=(report_link(folder)) { (run.exit().word()) },
-                        None => (run.exit().word()),
+                        Some(folder) => a href=(report_link(folder)) { (run.exit().label()) },
+                        None => (run.exit().label()),
                     }
                     ", seed " (run.seed) ", " (format!("{:.0} s", run.seconds))
                 }
@@ -111,7 +111,7 @@ fn finding(record: &FindingsRecord, row: &RowRecord) -> Markup {
             article class={ "failure " (verdict_class(tone)) } {
                 h3 { (row.row.what) }
                 @if let Some(origin) = row.row.origin {
-                    p { (origin.words()) ": " a href=(row.row.source) rel="noreferrer" { (row.row.source) } }
+                    p { (origin.display_text()) ": " a href=(row.row.source) rel="noreferrer" { (row.row.source) } }
                 }
                 p.command { code { (row.command) } }
                 p { (times(row)) @if !row.row.rate.is_empty() { " When this row was written: " (row.row.rate) "." } }
@@ -148,8 +148,8 @@ fn beside(control: &RowRecord) -> Markup {
 fn times(row: &RowRecord) -> String {
     match row.status {
         Status::NotRun => "Not run.".to_owned(),
-        Status::Skipped => row.outcome(),
-        _ => format!("{}.", report::words::sentence(&row.outcome())),
+        Status::Skipped => row.outcome_text(),
+        _ => format!("{}.", report::words::capitalise(&row.outcome_text())),
     }
 }
 

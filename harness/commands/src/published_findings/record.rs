@@ -59,7 +59,7 @@ pub(super) enum Status {
 }
 
 impl Status {
-    pub(super) fn words(self) -> &'static str {
+    pub(super) fn display_text(self) -> &'static str {
         match self {
             Status::NotRun => "not run",
             Status::Skipped => "skipped",
@@ -136,7 +136,7 @@ impl RowRecord {
 
     /// Counts the runs that ended as expected: `invalid in 2 of 4 runs, 1 undecided`. Without runs, the
     /// reason why the row was skipped.
-    pub(super) fn outcome(&self) -> String {
+    pub(super) fn outcome_text(&self) -> String {
         if self.runs.is_empty() {
             return self.reason.clone().unwrap_or_default();
         }
@@ -149,7 +149,7 @@ impl RowRecord {
                 format!("invalid in {}", count(|outcome| matches!(outcome, Exit::Invalid)))
             }
         };
-        let runs = workloads::plural::counted(self.runs.len() as u64, "run");
+        let runs = workloads::plural::format_count(self.runs.len() as u64, "run");
         match count(is_undecided) {
             0 => format!("{hits} of {runs}"),
             undecided => format!("{hits} of {runs}, {undecided} undecided"),

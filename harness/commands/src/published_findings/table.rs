@@ -48,7 +48,7 @@ pub(super) enum Origin {
 
 impl Origin {
     /// The origin as text for display.
-    pub(super) fn words(self) -> &'static str {
+    pub(super) fn display_text(self) -> &'static str {
         match self {
             Origin::Documented => "documented behaviour",
             Origin::Published => "published finding",
@@ -143,7 +143,7 @@ impl Row {
     }
 
     /// The same row on a user's system.
-    pub(super) fn on(mut self, subject: &Subject) -> Row {
+    pub(super) fn with_subject(mut self, subject: &Subject) -> Row {
         self.system = subject.entry.name.to_owned();
         let adapter = subject.adapter.iter().map(|path| path.display().to_string());
         self.options.extend(adapter.map(|path| ("adapter".to_owned(), Value::String(path))));
@@ -202,7 +202,13 @@ mod tests {
     /// An anomaly as it is written in the documentation, which leaves out the controls.
     fn line(row: &Row) -> Option<String> {
         let (Expected::Invalid, Some(origin)) = (row.expected, row.origin) else { return None };
-        Some(format!("| `{}` | `{}` | [{}]({}) |", row.name, row.check, origin.words(), row.source))
+        Some(format!(
+            "| `{}` | `{}` | [{}]({}) |",
+            row.name,
+            row.check,
+            origin.display_text(),
+            row.source
+        ))
     }
 
     #[test]

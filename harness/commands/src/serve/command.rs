@@ -70,5 +70,5 @@ pub async fn serve(args: ServeArgs) -> Result<Tally, ServeError> {
         .with_graceful_shutdown(async move { stop.wait().await })
         .await
         .map_err(ServeError::Serve)?;
-    Ok(Tally::done())
+    Ok(Tally::single_success())
 }

@@ -110,9 +110,9 @@ fn read(root: &Path, folder: &Path) -> Option<Listed> {
 
 impl Listed {
     /// The outcome in a word: `valid`, `invalid`, ...
-    pub(super) fn word(&self) -> &'static str {
+    pub(super) fn outcome_label(&self) -> &'static str {
         self.ended.as_ref().map_or("not checked", |ended| {
-            report::exit_code::Exit::from_code(ended.exit_code).word()
+            report::exit_code::Exit::from_code(ended.exit_code).label()
         })
     }
 
@@ -121,11 +121,12 @@ impl Listed {
         let holds =
             |name: &str, value: &str| query.one(name).is_empty() || query.one(name) == value;
         let summary = self.ended.as_ref().map_or("", |ended| ended.summary.as_str());
-        let text = [&self.path, &self.command, &self.faults, &self.bug, summary, self.word()]
-            .join(" ")
-            .to_lowercase();
+        let text =
+            [&self.path, &self.command, &self.faults, &self.bug, summary, self.outcome_label()]
+                .join(" ")
+                .to_lowercase();
         holds("workload", &self.workload)
-            && holds("verdict", self.word())
+            && holds("verdict", self.outcome_label())
             && (query.one("fault").is_empty()
                 || self.faults.split(", ").any(|fault| fault == query.one("fault")))
             && query.one("q").to_lowercase().split_whitespace().all(|word| text.contains(word))
@@ -133,12 +134,12 @@ impl Listed {
 }
 
 /// The values of the filters: workloads, faults, and outcomes.
-pub(super) fn choices(runs: &[Listed]) -> [(&'static str, BTreeSet<String>); 3] {
+pub(super) fn filter_choices(runs: &[Listed]) -> [(&'static str, BTreeSet<String>); 3] {
     let collect = |values: &dyn Fn(&Listed) -> Vec<String>| runs.iter().flat_map(values).collect();
     [
         ("workload", collect(&|run| vec![run.workload.clone()])),
         ("fault", collect(&|run| run.faults.split(", ").map(str::to_owned).collect())),
-        ("verdict", collect(&|run| vec![run.word().to_owned()])),
+        ("verdict", collect(&|run| vec![run.outcome_label().to_owned()])),
     ]
 }
 
@@ -146,7 +147,7 @@ pub(super) fn choices(runs: &[Listed]) -> [(&'static str, BTreeSet<String>); 3] 
 pub(super) mod tests {
     use super::*;
 
-    pub(crate) fn listed(path: &str, exit_code: i32) -> Listed {
+    pub(crate) fn example(path: &str, exit_code: i32) -> Listed {
         Listed {
             path: path.to_owned(),
             workload: "register".to_owned(),
@@ -165,7 +166,7 @@ pub(super) mod tests {
 
     #[test]
     fn words_and_filters_must_all_hold() {
-        let run = listed("register-kill/1", 1);
+        let run = example("register-kill/1", 1);
         for (query, wanted) in [
             ("", true),
             ("q=STALE+kill", true),
@@ -190,7 +191,7 @@ pub(super) mod tests {
         for _ in 0..2 {
             let runs = listing.read(root.path());
             assert_eq!(runs.len(), 1);
-            assert_eq!((runs[0].path.as_str(), runs[0].word()), ("a", "not checked"));
+            assert_eq!((runs[0].path.as_str(), runs[0].outcome_label()), ("a", "not checked"));
         }
     }
 }

@@ -1,14 +1,14 @@
 //! HTML pages of the server: the list of runs, folders, and errors.
 
 use campaign::render::page::encode_path;
-use campaign::render::page::sign;
+use campaign::render::page::verdict_symbol;
 use maud::{Markup, html};
 use report::exit_code::Exit;
 use report::html::{document, verdict_class};
 use report::words;
-use workloads::plural::counted;
+use workloads::plural::format_count;
 
-use super::listing::{Ended, Listed, PAGE, choices};
+use super::listing::{Ended, Listed, PAGE, filter_choices};
 use super::query::Query;
 
 const OWN_STYLE: &str = include_str!("page.css");
@@ -25,9 +25,9 @@ pub(super) fn list(all: &[Listed], query: &Query) -> String {
             section #find {
                 form action="/" method="get" role="search" {
                     label { "Search" input type="search" name="q" value=(query.one("q")) placeholder="kill stale"; }
-                    @for (name, values) in choices(all) {
+                    @for (name, values) in filter_choices(all) {
                         label {
-                            (words::sentence(name))
+                            (words::capitalise(name))
                             select name=(name) {
                                 option value="" { "any" }
                                 @for value in values {
@@ -40,7 +40,7 @@ pub(super) fn list(all: &[Listed], query: &Query) -> String {
                 }
             }
             section #runs {
-                h2 { (counted(wanted.len() as u64, "run")) @if wanted.len() < all.len() { span.muted { " of " (all.len()) } } }
+                h2 { (format_count(wanted.len() as u64, "run")) @if wanted.len() < all.len() { span.muted { " of " (all.len()) } } }
                 @if shown.is_empty() { p { "No run matches." } }
                 @else {
                     form action="/compare" method="get" {
@@ -94,12 +94,12 @@ fn table(runs: &[&Listed]) -> Markup {
 
 fn verdict(run: &Listed) -> Markup {
     match &run.ended {
-        None => html! { td { (run.word()) } },
+        None => html! { td { (run.outcome_label()) } },
         Some(Ended { exit_code, .. }) => {
             let exit = Exit::from_code(*exit_code);
             let verdict = exit.verdict();
-            let word = exit.word();
-            html! { td class=(verdict_class(verdict)) { span.tag { (sign(verdict)) " " (word) } } }
+            let word = exit.label();
+            html! { td class=(verdict_class(verdict)) { span.tag { (verdict_symbol(verdict)) " " (word) } } }
         }
     }
 }
@@ -137,7 +137,7 @@ pub(super) fn folder(path: &str, names: &[String]) -> String {
 }
 
 /// The page for an error.
-pub(super) fn problem(title: &str, what: &str) -> String {
+pub(super) fn error_page(title: &str, what: &str) -> String {
     let body = html! { section { h2 { (title) } p { (what) } p { a href="/" { "All runs" } } } };
     page(title, body)
 }
@@ -150,11 +150,11 @@ fn page(title: &str, body: Markup) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::serve::listing::tests::listed;
+    use crate::serve::listing::tests::example;
 
     #[test]
     fn values_never_become_markup() {
-        let mut run = listed("x\"><script>/1", 1);
+        let mut run = example("x\"><script>/1", 1);
         run.faults = "<img src=x>".to_owned();
         let page = list(&[run], &Query::parse("q=%22%3E%3Cscript%3E"));
         assert!(!page.contains("<script>") && !page.contains("<img"), "{page}");
@@ -163,7 +163,7 @@ mod tests {
 
     #[test]
     fn a_long_list_has_pages_that_keep_the_search() {
-        let runs: Vec<Listed> = (0..250).map(|number| listed(&format!("r/{number}"), 0)).collect();
+        let runs: Vec<Listed> = (0..250).map(|number| example(&format!("r/{number}"), 0)).collect();
         let page = list(&runs, &Query::parse("q=stale&from=100"));
         assert!(page.contains("101 to 200 of 250"), "{page}");
         assert!(page.contains("/?q=stale&amp;workload=&amp;fault=&amp;verdict=&amp;from=200"));

@@ -157,5 +157,5 @@ fn html(status: StatusCode, page: String) -> Response {
 }
 
 fn problem(status: StatusCode, what: &str) -> Response {
-    html(status, page::problem(status.canonical_reason().unwrap_or("Problem"), what))
+    html(status, page::error_page(status.canonical_reason().unwrap_or("Problem"), what))
 }

@@ -50,7 +50,7 @@ pub fn run(args: &SiteArgs) -> anyhow::Result<Tally> {
     // A draft that stays behind must not hide the first error.
     let _ = remove_folder(&draft);
     output::result(&format!("{}index       {}\n", summary?, args.out.join("index.html").display()));
-    Ok(Tally::done())
+    Ok(Tally::single_success())
 }
 
 /// Writes the site into a new folder. Returns the lines for the terminal.
@@ -166,7 +166,7 @@ fn run_files(
 ) -> anyhow::Result<(Vec<OwnFile>, u64)> {
     let run = results.join(run);
     anyhow::ensure!(run.is_dir(), "its folder is gone");
-    let mut files = own_files::below(&run);
+    let mut files = own_files::list_below(&run);
     files.retain(|file| file.owner == run && exported::kind(file) == Some(FileKind::Run));
     files.retain(|file| file.path().is_file());
     let size = install::size_of(&Vec::from_iter(files.iter().map(OwnFile::path)), results)?;

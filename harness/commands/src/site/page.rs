@@ -2,7 +2,7 @@
 
 use campaign::executor::archive::ExportedCampaign;
 use campaign::render::page::encode_path;
-use campaign::render::page::{page, sign, table};
+use campaign::render::page::{page, table, verdict_symbol};
 use campaign::suites::trends;
 use maud::{DOCTYPE, Markup, html};
 use report::html::verdict_class;
@@ -45,7 +45,7 @@ pub(super) fn index(groups: &[Group], left_out: usize) -> String {
                          has the report of one valid run." }
             @if left_out > 0 {
                 p.badges { span.badge.bad {
-                    (words::counted(left_out as u64, "failed run")) " left out: too large, or missing"
+                    (words::format_count(left_out as u64, "failed run")) " left out: too large, or missing"
                 } }
             }
         }
@@ -77,7 +77,7 @@ fn row(folder: &str, night: &ExportedCampaign) -> Markup {
     html! {
         tr {
             th scope="row" { a href={ (folder) "/" (encode_path(&night.name)) "/index.html" } { (night.name) } }
-            td class=(verdict_class(verdict)) { span.cell-verdict { (sign(verdict)) " " (night.word) } }
+            td class=(verdict_class(verdict)) { span.cell-verdict { (verdict_symbol(verdict)) " " (night.word) } }
             td {
                 (night.totals)
                 @if let Some(url) = &night.job_url { " · " a href=(url) { "CI job" } }

@@ -76,7 +76,7 @@ impl Fault for AdminLoop {
         commands.give();
         let evidence = json!(commands.done);
         let seen = match commands.done.succeeded {
-            0 => Observation::Unconfirmed { reason: commands.done.failures(), evidence },
+            0 => Observation::Unconfirmed { reason: commands.done.failure_reason(), evidence },
             _ => Observation::Confirmed { evidence, summary: commands.done.answers.join(", ") },
         };
         let (least, most) = self.pause_ms;
@@ -113,7 +113,7 @@ impl Commands {
         let Some(action) = (self.of.next)(&self.nodes, leader, &mut self.random) else { return };
         for group in groups(self.control.as_ref()) {
             let answer = self.control.administer(group, action);
-            self.done.note(answer.map_err(|error| error.to_string()));
+            self.done.record_answer(answer.map_err(|error| error.to_string()));
         }
     }
 }
@@ -135,7 +135,7 @@ pub(super) struct Tally {
 }
 
 impl Tally {
-    pub(super) fn note(&mut self, answer: Result<String, String>) {
+    pub(super) fn record_answer(&mut self, answer: Result<String, String>) {
         match answer {
             Ok(answer) => {
                 self.succeeded += 1;
@@ -153,7 +153,7 @@ impl Tally {
         }
     }
 
-    pub(super) fn failures(&self) -> String {
+    pub(super) fn failure_reason(&self) -> String {
         match self.errors.keys().next() {
             Some(error) => format!("no command succeeded: {error}"),
             None => "there was no leader to receive a command".to_owned(),
@@ -180,7 +180,7 @@ impl ActiveFault for ActiveLoop {
         }
         // These commands do not change the members. The list may be unavailable, and is optional.
         let control = context.control.as_ref();
-        let members = Memberships::of(control, groups(control)).ok();
+        let members = Memberships::query_leaders(control, groups(control)).ok();
         let (succeeded, failed) = (done.succeeded, done.failed);
         let evidence = json!({ "commands": done, "members_after": members });
         Observation::Confirmed {
@@ -191,7 +191,7 @@ impl ActiveFault for ActiveLoop {
 }
 
 /// A random node other than the leader, if there is one.
-pub(super) fn another(
+pub(super) fn random_non_leader(
     nodes: &[NodeId],
     leader: Option<NodeId>,
     random: &mut ChaCha8Rng,
@@ -209,13 +209,13 @@ mod tests {
         let nodes = [1, 2, 3].map(NodeId);
         let mut random = ChaCha8Rng::seed_from_u64(1);
         for _ in 0..20 {
-            assert_ne!(another(&nodes, Some(NodeId(2)), &mut random), Some(NodeId(2)));
+            assert_ne!(random_non_leader(&nodes, Some(NodeId(2)), &mut random), Some(NodeId(2)));
         }
-        assert_eq!(another(&nodes[..1], Some(NodeId(1)), &mut random), None);
+        assert_eq!(random_non_leader(&nodes[..1], Some(NodeId(1)), &mut random), None);
         let mut done = Tally::default();
         for number in 0..1_000 {
-            done.note(Ok(format!("n{number} leads")));
-            done.note(Err(format!("error {number}")));
+            done.record_answer(Ok(format!("n{number} leads")));
+            done.record_answer(Err(format!("error {number}")));
         }
         assert_eq!((done.succeeded, done.failed), (1_000, 1_000));
         assert_eq!((done.answers.len(), done.errors.len()), (KEPT_MAX, KEPT_MAX));

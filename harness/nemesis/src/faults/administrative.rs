@@ -49,7 +49,7 @@ pub(super) fn install(
     let evidence = json!(command.done);
     let seen = match command.done.answers.last() {
         Some(answer) => Observation::Confirmed { evidence, summary: answer.clone() },
-        None => Observation::Unconfirmed { reason: command.done.failures(), evidence },
+        None => Observation::Unconfirmed { reason: command.done.failure_reason(), evidence },
     };
     let background = Background::start("commands", move |stop| {
         for _ in 0..COMMANDS_MAX {
@@ -81,7 +81,7 @@ impl Command {
             Some(&target) => self.control.run_command(&self.name, target),
             None => Err("no node answers".to_owned()),
         };
-        self.done.note(answer);
+        self.done.record_answer(answer);
     }
 
     /// Ends the fault if the command has succeeded, and defers the heal otherwise. `when` says when the command
@@ -90,12 +90,15 @@ impl Command {
         record.reason = None;
         let Tally { succeeded, failed, .. } = self.done;
         if succeeded == 0 && self.failures_when_healthy < FAILURES_MAX {
-            return Observation::Deferred { reason: self.done.failures(), fault: Box::new(self) };
+            return Observation::Deferred {
+                reason: self.done.failure_reason(),
+                fault: Box::new(self),
+            };
         }
         record.healed_time = Some(context.now());
         let evidence = json!({ "commands": self.done });
         if succeeded == 0 {
-            return Observation::Unconfirmed { reason: self.done.failures(), evidence };
+            return Observation::Unconfirmed { reason: self.done.failure_reason(), evidence };
         }
         record.outcome = FaultOutcome::Installed;
         let summary = format!("{succeeded} of {} commands succeeded{when}", succeeded + failed);
@@ -112,7 +115,7 @@ impl ActiveFault for Command {
     ) -> Observation {
         let has_leader = || self.control.leader().is_some();
         let is_healthy = StopFlag::default().wait_until(ELECTION_TIMEOUT, has_leader)
-            && context.held().is_empty()
+            && context.held_nodes().is_empty()
             && self.nodes.iter().all(|&node| self.control.serves(node));
         self.give();
         self.failures_when_healthy += u32::from(is_healthy && self.done.succeeded == 0);

@@ -96,7 +96,7 @@ fn effect_of(kind: &FaultKind) -> Option<Effect> {
 ///
 /// # Errors
 /// Fails with the mistake, in words.
-pub fn trigger(kind: &FaultKind, variant: &str, nodes: u16) -> Result<Trigger, String> {
+pub fn parse_trigger(kind: &FaultKind, variant: &str, nodes: u16) -> Result<Trigger, String> {
     let effect = effect_of(kind)
         .ok_or("only kill, power-loss, partition and pause can begin at an event")?;
     let trigger: Trigger = variant.parse()?;
@@ -106,16 +106,16 @@ pub fn trigger(kind: &FaultKind, variant: &str, nodes: u16) -> Result<Trigger, S
     if nodes == 1 && matches!(trigger.scope, Scope::Peer | Scope::Others) {
         return Err("the cluster has no other node".to_owned());
     }
-    trigger.refusal(effect).map_or(Ok(trigger), |reason| Err(reason.to_owned()))
+    trigger.refusal_reason(effect).map_or(Ok(trigger), |reason| Err(reason.to_owned()))
 }
 
-/// The fault of a kind at the event that `variant` names; none if [`trigger`] fails.
+/// The fault of a kind at the event that `variant` names; none if [`parse_trigger`] fails.
 pub(crate) fn at_moment(kind: &FaultKind, variant: &str, nodes: u16) -> Option<Arc<dyn Fault>> {
-    Some(Arc::new(AtEvent(trigger(kind, variant, nodes).ok()?)))
+    Some(Arc::new(AtEvent(parse_trigger(kind, variant, nodes).ok()?)))
 }
 
 /// The event-triggered fault for the tracer. `None` unless the planned fault begins at an event.
-pub fn strike(planned: &PlannedFault) -> Option<Strike> {
+pub fn event_triggered_fault(planned: &PlannedFault) -> Option<Strike> {
     Some(Strike {
         trigger: planned.fault.variant().parse().ok()?,
         effect: effect_of(planned.kind)?,

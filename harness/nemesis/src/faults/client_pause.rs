@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
 use serde_json::json;
-use workloads::plural::counted;
+use workloads::plural::format_count;
 
 use crate::context::{FaultContext, Installed, Observation, PROBE_PATIENCE, Skipped};
 use crate::fault::{ActiveFault, Fault, FaultKind, Requirement};
@@ -88,7 +88,8 @@ impl Fault for ClientPause {
         chosen.shuffle(rng);
         chosen.truncate(number);
         chosen.sort_unstable();
-        record.description = format!("client-pause: {number} of {}", counted(all as u64, "client"));
+        record.description =
+            format!("client-pause: {number} of {}", format_count(all as u64, "client"));
         record.parameters = json!({ "share": self.variant(), "clients": chosen });
         let stopped: Vec<PausableClient> =
             chosen.iter().map(|&number| clients.client(number)).collect();
@@ -103,7 +104,7 @@ impl Fault for ClientPause {
                 evidence,
                 summary: format!(
                     "{} confirmed as paused, {busy} in the middle of an operation",
-                    counted(number as u64, "client")
+                    format_count(number as u64, "client")
                 ),
             }
         } else {
@@ -143,7 +144,7 @@ impl ActiveFault for StoppedClients {
             "ended_operations_while_stopped": moved,
             "went_on_within_ms": began.elapsed().as_millis() as u64,
         });
-        let clients = counted(self.stopped.len() as u64, "client");
+        let clients = format_count(self.stopped.len() as u64, "client");
         if moved == 0 && go_on {
             Observation::Confirmed { evidence, summary: format!("{clients} resumed") }
         } else {

@@ -134,7 +134,7 @@ struct Broken {
 
 impl ActiveFault for Broken {
     fn heal(self: Box<Self>, context: &FaultContext<'_>, record: &mut FaultRecord) -> Observation {
-        let was_node_held = !context.held().is_empty();
+        let was_node_held = !context.held_nodes().is_empty();
         if record.heal_failure.is_some() && !was_node_held {
             let all_serve = || context.nodes.iter().all(|&node| context.control.serves(node));
             StopFlag::default().wait_until(START_TIMEOUT, all_serve);
@@ -143,7 +143,7 @@ impl ActiveFault for Broken {
         record.heal_failure = None;
         if let Observation::Unconfirmed { reason, .. } = &seen {
             // The command may need a node that another fault has taken.
-            if was_node_held || !context.held().is_empty() {
+            if was_node_held || !context.held_nodes().is_empty() {
                 record.heal_failure = Some(reason.clone());
                 return Observation::Deferred { reason: reason.clone(), fault: self };
             }

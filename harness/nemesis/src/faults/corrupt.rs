@@ -3,7 +3,7 @@
 use platform::LinkConditions;
 use rand_chacha::ChaCha8Rng;
 
-use super::on_links::{LinkFault, LinkProbes, is_about, on_links, one_of, percent};
+use super::on_links::{LinkFault, LinkProbes, format_percent, is_about, on_links, one_of};
 use crate::fault::FaultKind;
 
 /// Corrupted packets.
@@ -40,7 +40,7 @@ impl LinkFault for Corrupt {
     }
 
     fn words(self, conditions: &LinkConditions) -> String {
-        percent(conditions.corruption)
+        format_percent(conditions.corruption)
     }
 
     fn confirm(

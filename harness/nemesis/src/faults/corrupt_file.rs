@@ -102,7 +102,7 @@ impl Fault for CorruptFile {
     }
 
     fn footprint(&self, nodes: usize) -> Footprint {
-        Footprint::damaging(self.selector.count(nodes))
+        Footprint::damaging(self.selector.node_count(nodes))
     }
 
     fn install(
@@ -144,7 +144,7 @@ impl Fault for CorruptFile {
         let mut sentences = Vec::new();
         let deadline = Instant::now() + NOTICE_PATIENCE;
         for (node, damage) in active.damages() {
-            let reaction = reaction(node, context, deadline);
+            let reaction = describe_reaction(node, context, deadline);
             let Damage { file, offset, .. } = damage;
             let file = file.display();
             sentences.push(format!("{node}: {file} damaged at byte {offset}, {reaction}"));
@@ -163,7 +163,11 @@ impl Fault for CorruptFile {
 }
 
 /// Describes the reaction of a node to its damaged file, until `deadline`.
-pub(super) fn reaction(node: NodeId, context: &FaultContext<'_>, deadline: Instant) -> String {
+pub(super) fn describe_reaction(
+    node: NodeId,
+    context: &FaultContext<'_>,
+    deadline: Instant,
+) -> String {
     let process = context.platform.process();
     loop {
         if let ProcessState::Gone { status } = process.state(node) {
@@ -226,7 +230,7 @@ impl ActiveFault for Corrupt {
             if has_ended(node, context) {
                 refusing.push(node);
             }
-            let reaction = reaction(node, context, Instant::now());
+            let reaction = describe_reaction(node, context, Instant::now());
             let repaired = process.kill(node).and_then(|_| match damage {
                 Some(damage) => disk.repair(damage),
                 None => Ok(false),
@@ -252,7 +256,7 @@ impl ActiveFault for Corrupt {
         }
         let deadline = Instant::now() + NOTICE_PATIENCE;
         refusing.retain(|&node| {
-            reaction(node, context, deadline);
+            describe_reaction(node, context, deadline);
             has_ended(node, context)
         });
         if !refusing.is_empty() && record.heal_failure.is_none() {

@@ -174,7 +174,7 @@ pub(super) fn probe_cut(
     };
     let summary = format!(
         "{} cut: {cut_sent} of {cut_sent} probes lost{others}",
-        workloads::plural::counted(cut.len() as u64, "link"),
+        workloads::plural::format_count(cut.len() as u64, "link"),
     );
     Observation::Confirmed { evidence, summary }
 }

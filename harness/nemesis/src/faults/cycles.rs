@@ -66,7 +66,7 @@ impl Fault for Cycles {
     }
 
     fn footprint(&self, nodes: usize) -> Footprint {
-        Footprint::holding(self.selector.count(nodes))
+        Footprint::holding(self.selector.node_count(nodes))
     }
 
     fn install(
@@ -75,7 +75,7 @@ impl Fault for Cycles {
         rng: &mut ChaCha8Rng,
         record: &mut FaultRecord,
     ) -> Result<Installed, Skipped> {
-        let nodes = self.selector.choose(self.verb, context, rng, record)?;
+        let nodes = self.selector.select_and_hold(self.verb, context, rng, record)?;
         let quorum_left = context.leaves_quorum(match self.order {
             Order::Together => nodes.len(),
             Order::InTurn => 1,

@@ -42,7 +42,7 @@ pub(crate) fn on_nodes(
         Naming::Links => "all",
     };
     // A staged variant chooses its nodes itself.
-    let listed = spec.listed(role, cluster).filter(|fault| fault.length_min().is_none());
+    let listed = spec.listed_variant(role, cluster).filter(|fault| fault.length_min().is_none());
     let listed = listed.ok_or_else(|| spec.no_such_variant(cluster))?;
     Ok(Arc::new(Exact { spec: spec.clone(), nodes, listed }))
 }
@@ -78,7 +78,7 @@ impl Fault for OnFollower {
         rng: &mut ChaCha8Rng,
         record: &mut FaultRecord,
     ) -> Result<Installed, Skipped> {
-        let (leader, held) = (context.known_leader(), context.held());
+        let (leader, held) = (context.known_leader(), context.held_nodes());
         let free =
             context.nodes.iter().filter(|node| Some(**node) != leader && !held.contains(node));
         let fault = free.choose(rng).and_then(|node| self.0.get(usize::from(node.0) - 1));

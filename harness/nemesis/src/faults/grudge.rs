@@ -148,7 +148,7 @@ impl fmt::Display for Direction {
 
 /// Draws a grudge. The order of `nodes` does not matter. `named` is the node of the shapes `Leader`,
 /// `LeaderMinority` and `Same`.
-pub(super) fn grudge(
+pub(super) fn random_grudge(
     shape: PartitionShape,
     direction: Direction,
     nodes: &[NodeId],
@@ -221,7 +221,7 @@ pub(super) fn grudge_beside(
             );
             return Ok(sides(PartitionShape::One, direction, &one, None, &rest));
         }
-        _ => grudge(shape, direction, nodes, named, rng)?,
+        _ => random_grudge(shape, direction, nodes, named, rng)?,
     };
     let has_two_sides = !matches!(
         shape,

@@ -2,7 +2,7 @@
 
 use platform::{Connections, LinkConditions};
 use rand_chacha::ChaCha8Rng;
-use workloads::plural::counted;
+use workloads::plural::format_count;
 
 use super::on_links::{LinkFault, LinkProbes, on_links};
 use crate::fault::FaultKind;
@@ -52,7 +52,7 @@ impl LinkFault for HalfOpen {
         let dropped = probes.await_counts(|counts| counts.carried.forgotten > 0).carried.forgotten;
         let sentence = format!(
             "{} of old connections dropped, {} of {} probes arrived",
-            counted(dropped, "segment"),
+            format_count(dropped, "segment"),
             seen.arrived,
             seen.sent
         );

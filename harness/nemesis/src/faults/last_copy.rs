@@ -9,8 +9,8 @@ use platform::NodeId;
 use rand_chacha::ChaCha8Rng;
 use serde_json::json;
 
-use super::corrupt_file::{NOTICE_PATIENCE, NodesRefusingToStart, has_ended, reaction};
-use super::lost_copy::{LAG, LENGTH_MIN, kill, names, start, take_all};
+use super::corrupt_file::{NOTICE_PATIENCE, NodesRefusingToStart, describe_reaction, has_ended};
+use super::lost_copy::{LAG, LENGTH_MIN, join_node_names, kill, start, take_all};
 use super::roster::{Changes, Memberships, check_members_can_change};
 use super::spread_damage::{SpreadDamage, full_roster};
 use super::state_files::{Flips, take_snapshots};
@@ -50,7 +50,7 @@ impl Fault for LastCopy {
         let last = others.pop().ok_or("there is no node")?;
         context.begin_damage(context.nodes)?;
         record.description =
-            format!("damage the state of {last} after removing {}", names(&others));
+            format!("damage the state of {last} after removing {}", join_node_names(&others));
         record.targets = context.nodes.to_vec();
         record.parameters = json!({ "damaged": last, "removed": others });
         record.installed_time = Some(context.now());
@@ -66,10 +66,10 @@ impl Fault for LastCopy {
             problems.extend(kill(&[last], context));
             // A node that overlooks damage may make it permanent.
             let noticed = &context.control.state_files()[..1];
-            problems.extend(flips.add(context, last, noticed, rng).err());
+            problems.extend(flips.flip_file_bit(context, last, noticed, rng).err());
             problems.extend(start(&[last], context));
         }
-        let seen = flips.observe(context, &problems);
+        let seen = flips.observe_reactions(context, &problems);
         let nodes = context.nodes.to_vec();
         Ok(Installed::new(Shrunk { nodes, last, others, before, flips }, seen, false))
     }
@@ -100,7 +100,7 @@ impl ActiveFault for Shrunk {
             record.heal_failure = Some(reason.clone());
             return Observation::Unconfirmed { reason, evidence: json!({}) };
         }
-        let reaction = reaction(self.last, context, Instant::now() + NOTICE_PATIENCE);
+        let reaction = describe_reaction(self.last, context, Instant::now() + NOTICE_PATIENCE);
         if has_ended(self.last, context) {
             return Box::new(NodesRefusingToStart(vec![self.last])).heal(context, record);
         }
@@ -112,7 +112,10 @@ impl ActiveFault for Shrunk {
         record.healed_time = Some(context.now());
         Observation::Confirmed {
             evidence: json!({ self.last.to_string(): { "reaction": reaction } }),
-            summary: format!("the bit was restored, and {} vote again", names(&self.others)),
+            summary: format!(
+                "the bit was restored, and {} vote again",
+                join_node_names(&self.others)
+            ),
         }
     }
 }

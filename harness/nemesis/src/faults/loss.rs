@@ -3,7 +3,7 @@
 use platform::LinkConditions;
 use rand_chacha::ChaCha8Rng;
 
-use super::on_links::{LinkFault, LinkProbes, is_about, on_links, one_of, percent};
+use super::on_links::{LinkFault, LinkProbes, format_percent, is_about, on_links, one_of};
 use crate::fault::FaultKind;
 
 /// Lost packets.
@@ -42,7 +42,7 @@ impl LinkFault for Loss {
     }
 
     fn words(self, conditions: &LinkConditions) -> String {
-        percent(conditions.loss)
+        format_percent(conditions.loss)
     }
 
     fn confirm(

@@ -22,7 +22,9 @@ use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
 use serde_json::json;
 
-use super::corrupt_file::{NOTICE_PATIENCE, NodesRefusingToStart, SERVES, has_ended, reaction};
+use super::corrupt_file::{
+    NOTICE_PATIENCE, NodesRefusingToStart, SERVES, describe_reaction, has_ended,
+};
 use super::on_nodes::each_at_once;
 use super::selector::Selector;
 use crate::context::{FaultContext, Installed, Observation, Skipped};
@@ -54,7 +56,7 @@ pub(super) fn variants(cluster: ClusterShape) -> impl Iterator<Item = Arc<dyn Fa
 }
 
 /// The variant to use in place of another multi-step variant that the system or the cluster does not allow.
-pub(super) fn substitute(rng: &mut ChaCha8Rng) -> impl Fault + use<> {
+pub(super) fn fallback_variant(rng: &mut ChaCha8Rng) -> impl Fault + use<> {
     let (name, kind) = KINDS[rng.random_range(0..KINDS.len())];
     LostCopy { name, kind }
 }
@@ -85,7 +87,8 @@ impl Fault for LostCopy {
         record: &mut FaultRecord,
     ) -> Result<Installed, Skipped> {
         let mut nodes = take_all(context, rng)?;
-        let (lagging, rest) = nodes.split_at_mut(Selector::Minority.count(context.nodes.len()));
+        let (lagging, rest) =
+            nodes.split_at_mut(Selector::Minority.node_count(context.nodes.len()));
         rest.shuffle(rng);
         let damaged = rest[0];
         let disk = context.control.disk(damaged)?;
@@ -94,8 +97,8 @@ impl Fault for LostCopy {
         record.description = format!(
             "damage {damaged} ({}) while {} lags and {} is away",
             self.name,
-            names(lagging),
-            names(&good)
+            join_node_names(lagging),
+            join_node_names(&good)
         );
         record.targets = context.nodes.to_vec();
         record.parameters = json!({ "damaged": damaged, "lagging": lagging, "away": good });
@@ -109,7 +112,7 @@ impl Fault for LostCopy {
         let loss = loss.map_err(|error| problems.push(format!("{damaged}: {error}"))).ok();
         context.control.excuse_errors(damaged, true);
         problems.extend(start(&[lagging, &[damaged][..]].concat(), context));
-        let reaction = reaction(damaged, context, Instant::now() + START_TIMEOUT);
+        let reaction = describe_reaction(damaged, context, Instant::now() + START_TIMEOUT);
 
         let evidence = json!({ damaged.to_string(): { "damage": loss, "reaction": reaction } });
         let seen = match &loss {
@@ -166,7 +169,7 @@ impl ActiveFault for WithoutGoodCopies {
     fn heal(self: Box<Self>, context: &FaultContext<'_>, record: &mut FaultRecord) -> Observation {
         std::thread::sleep(self.until.saturating_duration_since(Instant::now()));
         let node = self.damaged;
-        let before = reaction(node, context, Instant::now() + START_TIMEOUT);
+        let before = describe_reaction(node, context, Instant::now() + START_TIMEOUT);
         let repaired = if before == SERVES { Ok(false) } else { self.put_back(context) };
         let mut problems = start(&self.good, context);
         let repaired =
@@ -176,7 +179,7 @@ impl ActiveFault for WithoutGoodCopies {
             record.heal_failure = Some(reason.clone());
             return Observation::Unconfirmed { reason, evidence: json!({}) };
         }
-        reaction(node, context, Instant::now() + NOTICE_PATIENCE);
+        describe_reaction(node, context, Instant::now() + NOTICE_PATIENCE);
         context.control.excuse_errors(node, false);
         if has_ended(node, context) {
             return Box::new(NodesRefusingToStart(vec![node])).heal(context, record);
@@ -187,7 +190,7 @@ impl ActiveFault for WithoutGoodCopies {
         let done = if is_repaired { "its data was restored" } else { "the damage stays" };
         Observation::Confirmed {
             evidence: json!(BTreeMap::from([(node.to_string(), seen)])),
-            summary: format!("{done}; {} started again", names(&self.good)),
+            summary: format!("{done}; {} started again", join_node_names(&self.good)),
         }
     }
 }
@@ -199,7 +202,7 @@ pub(super) fn take_all(
     rng: &mut ChaCha8Rng,
 ) -> Result<Vec<NodeId>, Skipped> {
     let leader = context.control.leader();
-    let mut nodes = context.holds.take(context.index, |held| match held.first() {
+    let mut nodes = context.holds.choose_and_hold(context.index, |held| match held.first() {
         Some(node) => Err(format!("{node} is already affected by another fault")),
         None => Ok(context.nodes.to_vec()),
     })?;
@@ -228,6 +231,6 @@ fn errors<T>(verb: &str, results: Vec<(NodeId, Result<T, PlatformError>)>) -> Ve
     results.into_iter().filter_map(describe).collect()
 }
 
-pub(super) fn names(nodes: &[NodeId]) -> String {
+pub(super) fn join_node_names(nodes: &[NodeId]) -> String {
     nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join("+")
 }

@@ -10,7 +10,7 @@ use serde_json::json;
 use super::newcomer::{self, Newcomer};
 use super::roster::{Changes, Memberships, check_members_can_change};
 use super::selector::Selector;
-use super::wipe::{Wiped, empty};
+use super::wipe::{Wiped, kill_and_wipe};
 use crate::context::{FaultContext, Installed, Observation, Skipped};
 use crate::fault::{ActiveFault, Fault, FaultKind};
 use crate::footprint::Footprint;
@@ -106,7 +106,7 @@ impl Fault for Membership {
     }
 
     fn footprint(&self, nodes: usize) -> Footprint {
-        Footprint::of_operator(self.selector.count(nodes))
+        Footprint::of_operator(self.selector.node_count(nodes))
     }
 
     fn install(
@@ -116,11 +116,11 @@ impl Fault for Membership {
         record: &mut FaultRecord,
     ) -> Result<Installed, Skipped> {
         let replacement =
-            Membership { what: ChangeKind::Replace, selector: self.selector.single() };
+            Membership { what: ChangeKind::Replace, selector: self.selector.to_single_node() };
         if context.control.only_replaces_members() && *self != replacement {
             return replacement.install(context, rng, record);
         }
-        let nodes = self.selector.choose(self.what.name(), context, rng, record)?;
+        let nodes = self.selector.select_and_hold(self.what.name(), context, rng, record)?;
         check_members_can_change(context)?;
         if self.what == ChangeKind::Demote && !context.control.has_learners() {
             return Err(Skipped::new("every member of this system votes".to_owned()));
@@ -139,7 +139,8 @@ impl Fault for Membership {
         // The heal therefore completes the change before it undoes it.
         let fault: Box<dyn ActiveFault> = match (self.what, &changed) {
             (ChangeKind::Replace, Ok(())) => {
-                let emptied = nodes.iter().try_for_each(|&node| empty(context, node).map(drop));
+                let emptied =
+                    nodes.iter().try_for_each(|&node| kill_and_wipe(context, node).map(drop));
                 let fault = Box::new(Wiped::new(nodes, before.clone()));
                 if let Err(error) = emptied {
                     let observation =
@@ -186,7 +187,7 @@ impl ActiveFault for Changed {
         context: &FaultContext<'_>,
         record: &mut FaultRecord,
     ) -> Observation {
-        let mut changes = Changes::repair(context, RETURN_PATIENCE);
+        let mut changes = Changes::for_repair(context, RETURN_PATIENCE);
         if let Some(change) = self.unfinished
             && let Err(reason) = change.make(&mut changes, &self.nodes, &self.before)
         {

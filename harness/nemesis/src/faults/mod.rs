@@ -82,7 +82,7 @@ mod transfer;
 mod wipe;
 
 pub(crate) use at_moment::at_moment;
-pub use at_moment::{Moment, kind_of, strike, trigger};
+pub use at_moment::{Moment, event_triggered_fault, kind_of, parse_trigger};
 pub use bandwidth::BANDWIDTH;
 pub(crate) use client_pause::CLIENT_PAUSE;
 pub(crate) use clock_drift::CLOCK_DRIFT;
@@ -108,7 +108,7 @@ pub(crate) use partition::with_leader_in_minority;
 pub use pause::PAUSE;
 pub(crate) use pause_kill::PAUSE_KILL;
 pub use power_loss::POWER_LOSS;
-pub(crate) use power_loss::losses;
+pub(crate) use power_loss::describe_losses;
 pub use reorder::REORDER;
 pub use reset::RESET;
 pub use restart::RESTART;

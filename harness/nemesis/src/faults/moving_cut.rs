@@ -129,7 +129,7 @@ impl ActiveFault for MovingCut {
                 Observation::Confirmed { evidence, .. } | Observation::Unconfirmed { evidence, .. },
             ) => Observation::Unconfirmed { reason: problem.clone(), evidence },
             (None, Observation::Confirmed { evidence, summary }) => {
-                let steps = workloads::plural::counted(progress.steps, "step");
+                let steps = workloads::plural::format_count(progress.steps, "step");
                 Observation::Confirmed { evidence, summary: format!("{steps}; {summary}") }
             }
             (_, seen) => seen,

@@ -9,7 +9,7 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::json;
 
 use super::roster::{Changes, Memberships, check_members_can_change};
-use super::wipe::{Wiped, empty};
+use super::wipe::{Wiped, kill_and_wipe};
 use crate::context::{FaultContext, Installed, Observation, Skipped};
 use crate::fault::{ActiveFault, Fault};
 use crate::footprint::Footprint;
@@ -52,7 +52,7 @@ impl Fault for Newcomer {
             return self.substitute.install(context, rng, record);
         }
         let leader = context.control.leader();
-        let nodes = context.holds.take(context.index, |held| {
+        let nodes = context.holds.choose_and_hold(context.index, |held| {
             let is_free = |node: &NodeId| !held.contains(node) && Some(*node) != leader;
             let mut free: Vec<NodeId> = context.nodes.iter().copied().filter(is_free).collect();
             free.shuffle(rng);
@@ -79,7 +79,7 @@ impl Fault for Newcomer {
         record.installed_time = Some(context.now());
         let changes = || Changes::new(context, TIMEOUT);
         let replaced = changes().remove(new, &before).and_then(|()| {
-            empty(context, new).map_err(|error| format!("wipe {new}: {error}"))?;
+            kill_and_wipe(context, new).map_err(|error| format!("wipe {new}: {error}"))?;
             context.control.renumber(new);
             let started = context.control.restart_joining(new);
             started.map_err(|error| format!("cannot start {new}: {error}"))?;
@@ -130,7 +130,7 @@ impl ActiveFault for Absent {
         }
         // Another change of members could bring back a leader that the node knows, and so hide from
         // the recovery check that it does not follow this one.
-        context.behind().insert(node);
+        context.lagging_nodes().insert(node);
         record.healed_time = Some(context.now());
         let evidence = json!({ node.to_string(): state });
         match state {

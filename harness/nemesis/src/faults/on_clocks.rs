@@ -91,7 +91,7 @@ impl<M: ClockMotion> Fault for OnClocks<M> {
                 "clocks of nodes cannot be set on this machine, see the command `doctor`",
             ));
         };
-        let leader = self.selector.leader(context);
+        let leader = self.selector.leader_if_needed(context);
         let chosen = self.selector.select(context, leader, rng)?;
         let is_true =
             |node| clocks.current(node).is_some_and(|it| it.setting == ClockSetting::TRUE);

@@ -47,7 +47,7 @@ pub(super) fn choose(
     rng: &mut ChaCha8Rng,
     record: &mut FaultRecord,
 ) -> Result<BTreeMap<NodeId, Arc<Disk>>, String> {
-    let chosen = selector.choose(what, context, rng, record)?;
+    let chosen = selector.select_and_hold(what, context, rng, record)?;
     let disks = chosen.into_iter().map(|node| Ok((node, context.control.disk(node)?)));
     disks.collect()
 }
@@ -106,7 +106,7 @@ impl Fault for OnDisks {
     }
 
     fn footprint(&self, nodes: usize) -> Footprint {
-        Footprint::holding(self.selector.count(nodes))
+        Footprint::holding(self.selector.node_count(nodes))
     }
 
     fn install(
@@ -294,7 +294,7 @@ fn end_deadline(context: &FaultContext<'_>) -> Instant {
 }
 
 fn belongs_to_other_fault(node: NodeId, context: &FaultContext<'_>) -> bool {
-    context.holds.was_taken_over(context.index, node) && context.held().contains(&node)
+    context.holds.was_taken_over(context.index, node) && context.held_nodes().contains(&node)
 }
 
 /// Restarts a node that has exited because of its disk by the deadline. Returns a description of its exit.

@@ -12,7 +12,7 @@ use rand::{Rng, RngExt};
 use rand_chacha::ChaCha8Rng;
 use serde::Serialize;
 use serde_json::{Value, json};
-use workloads::plural::counted;
+use workloads::plural::format_count;
 
 use super::cut::link_names;
 use super::link_selector::LinkSelector;
@@ -301,13 +301,13 @@ impl Counts {
             .map(|(count, what)| format!("{count} {what}"))
             .collect();
         if self.connections_reset > 0 {
-            parts.push(format!("{} reset", counted(self.connections_reset, "connection")));
+            parts.push(format!("{} reset", format_count(self.connections_reset, "connection")));
         }
         if self.checksum_errors > 0 {
-            let errors = counted(self.checksum_errors, "wrong checksum");
+            let errors = format_count(self.checksum_errors, "wrong checksum");
             parts.push(format!("{errors} seen by nodes"));
         }
-        let packets = counted(packets, "packet");
+        let packets = format_count(packets, "packet");
         if parts.is_empty() {
             format!("{packets} affected")
         } else {
@@ -354,7 +354,7 @@ pub(super) fn one_of<T: Copy>(values: &[T], rng: &mut ChaCha8Rng) -> T {
 }
 
 /// Formats a probability: `30%`, `2.5%`.
-pub(super) fn percent(chance: f64) -> String {
+pub(super) fn format_percent(chance: f64) -> String {
     format!("{}%", (chance * 10_000.0).round() / 100.0)
 }
 
@@ -371,7 +371,7 @@ mod tests {
 
     #[test]
     fn chances_are_printed_in_percent() {
-        assert_eq!([0.3, 0.025, 1.0].map(percent), ["30%", "2.5%", "100%"]);
+        assert_eq!([0.3, 0.025, 1.0].map(format_percent), ["30%", "2.5%", "100%"]);
     }
 
     #[test]

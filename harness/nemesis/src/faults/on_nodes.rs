@@ -63,7 +63,7 @@ impl<A: NodeAction> Fault for OnNodes<A> {
     }
 
     fn footprint(&self, nodes: usize) -> Footprint {
-        Footprint::holding(self.selector.count(nodes))
+        Footprint::holding(self.selector.node_count(nodes))
     }
 
     fn install(
@@ -72,7 +72,7 @@ impl<A: NodeAction> Fault for OnNodes<A> {
         rng: &mut ChaCha8Rng,
         record: &mut FaultRecord,
     ) -> Result<Installed, Skipped> {
-        let chosen = self.selector.choose(A::VERB, context, rng, record)?;
+        let chosen = self.selector.select_and_hold(A::VERB, context, rng, record)?;
         let quorum_left = context.leaves_quorum(chosen.len());
         let left = context.nodes_left(chosen.len());
         record.parameters = json!({ "selector": self.selector, "nodes_left": left });

@@ -8,7 +8,7 @@ use platform::{NodeId, PlatformError, ProcessState};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
-use workloads::plural::counted;
+use workloads::plural::format_count;
 
 use super::cut::links_of;
 use super::on_disks::choose;
@@ -74,7 +74,7 @@ impl Fault for PlannedPowerLoss {
     }
 
     fn footprint(&self, nodes: usize) -> Footprint {
-        Footprint::holding(self.selector.count(nodes))
+        Footprint::holding(self.selector.node_count(nodes))
     }
 
     fn install(
@@ -130,7 +130,7 @@ impl Fault for PlannedPowerLoss {
             let summary = format!(
                 "{} seen to be gone, {}{silence}",
                 names.join(", "),
-                losses(lost, &reports)
+                describe_losses(lost, &reports)
             );
             Observation::Confirmed { evidence, summary }
         } else {
@@ -155,16 +155,17 @@ fn silence(nodes: &[NodeId], context: &FaultContext<'_>) -> (NetworkClaim, Strin
 }
 
 /// The losses of some disks in words, with the file that lost most.
-pub(crate) fn losses(changes: u64, reports: &[LossReport]) -> String {
+pub(crate) fn describe_losses(changes: u64, reports: &[LossReport]) -> String {
     let files = || reports.iter().flat_map(|report| &report.files);
-    let mut text = format!("{} lost", counted(changes, "unsynchronised change"));
+    let mut text = format!("{} lost", format_count(changes, "unsynchronised change"));
     if let Some(file) = files().max_by_key(|file| file.unsynced.bytes)
         && file.unsynced.bytes > 0
     {
-        text += &format!(", such as {} of {}", counted(file.unsynced.bytes, "byte"), file.path);
+        text +=
+            &format!(", such as {} of {}", format_count(file.unsynced.bytes, "byte"), file.path);
     }
     if let Some(file) = files().find(|file| file.dropped.bytes > 0) {
-        let bytes = counted(file.dropped.bytes, "byte");
+        let bytes = format_count(file.dropped.bytes, "byte");
         text += &format!(", and {bytes} of {} that a failed fsync had dropped", file.path);
     }
     text

@@ -3,7 +3,7 @@
 use platform::LinkConditions;
 use rand_chacha::ChaCha8Rng;
 
-use super::on_links::{LinkFault, LinkProbes, on_links, one_of, percent};
+use super::on_links::{LinkFault, LinkProbes, format_percent, on_links, one_of};
 use crate::fault::FaultKind;
 
 /// Reordered packets.
@@ -39,7 +39,7 @@ impl LinkFault for Reorder {
     }
 
     fn words(self, conditions: &LinkConditions) -> String {
-        percent(conditions.reordering)
+        format_percent(conditions.reordering)
     }
 
     fn confirm(self, _: &LinkConditions, probes: &mut LinkProbes<'_>) -> Result<String, String> {

@@ -2,9 +2,9 @@
 
 use platform::LinkConditions;
 use rand_chacha::ChaCha8Rng;
-use workloads::plural::counted;
+use workloads::plural::format_count;
 
-use super::on_links::{LinkFault, LinkProbes, on_links, one_of, percent};
+use super::on_links::{LinkFault, LinkProbes, format_percent, on_links, one_of};
 use crate::fault::FaultKind;
 use crate::footprint::Needs;
 
@@ -44,7 +44,7 @@ impl LinkFault for Reset {
     }
 
     fn words(self, conditions: &LinkConditions) -> String {
-        format!("{} of segments", percent(conditions.resets))
+        format!("{} of segments", format_percent(conditions.resets))
     }
 
     fn confirm(self, _: &LinkConditions, probes: &mut LinkProbes<'_>) -> Result<String, String> {
@@ -52,7 +52,8 @@ impl LinkFault for Reset {
         let counts =
             probes.await_counts(|counts| counts.carried.reset > 0 && counts.connections_reset > 0);
         let (answered, lost) = (counts.carried.reset, counts.connections_reset);
-        let (segments, connections) = (counted(answered, "segment"), counted(lost, "connection"));
+        let (segments, connections) =
+            (format_count(answered, "segment"), format_count(lost, "connection"));
         let sentence = format!("{segments} answered by resets, {connections} lost");
         if answered > 0 && lost > 0 { Ok(sentence) } else { Err(sentence) }
     }

@@ -22,11 +22,11 @@ impl Memberships {
     /// Asks the leaders of all groups. Fails while the run still has groups to add.
     pub(super) fn read(control: &dyn NodeControl) -> Result<Memberships, String> {
         let added = control.added_groups().map_err(|error| error.to_string())?;
-        Memberships::of(control, (0..control.groups()).chain(added))
+        Memberships::query_leaders(control, (0..control.groups()).chain(added))
     }
 
     /// Asks the leaders of these groups.
-    pub(super) fn of(
+    pub(super) fn query_leaders(
         control: &dyn NodeControl,
         groups: impl Iterator<Item = u32>,
     ) -> Result<Memberships, String> {
@@ -44,10 +44,10 @@ impl Memberships {
         if let Some(node) = taken.iter().find(|node| roster.groups_of(**node).is_empty()) {
             return Err(format!("{node} is a member of no group"));
         }
-        let held = context.held();
+        let held = context.held_nodes();
         let stays = |node: &&NodeId| !taken.contains(node) && !held.contains(node);
         for (group, members) in &roster.0 {
-            if !members.values().all(|role| role.votes()) {
+            if !members.values().all(|role| role.is_voter()) {
                 return Err("not every member votes: a membership change is under way".to_owned());
             }
             let (left, all) = (members.keys().filter(stays).count(), members.len());
@@ -65,7 +65,7 @@ impl Memberships {
 
     /// Whether each of these nodes votes in every group.
     pub(super) fn all_vote(&self, nodes: &[NodeId]) -> bool {
-        let votes = |members: &Members, node| members.get(node).is_some_and(|role| role.votes());
+        let votes = |members: &Members, node| members.get(node).is_some_and(|role| role.is_voter());
         self.0.values().all(|members| nodes.iter().all(|node| votes(members, node)))
     }
 
@@ -98,8 +98,8 @@ impl<'a> Changes<'a> {
     }
 
     /// Like `new`, for changes that heal a fault, which are attempted again if they fail.
-    pub(super) fn repair(context: &'a FaultContext<'a>, patience: Duration) -> Changes<'a> {
-        let is_disturbed = !context.held().is_empty() || context.network.has_cuts();
+    pub(super) fn for_repair(context: &'a FaultContext<'a>, patience: Duration) -> Changes<'a> {
+        let is_disturbed = !context.held_nodes().is_empty() || context.network.has_cuts();
         Changes::new(context, if is_disturbed { DISTURBED_PATIENCE } else { patience })
     }
 
@@ -145,7 +145,7 @@ impl<'a> Changes<'a> {
         for group in before.groups_of(node) {
             // An added node gets its vote by itself; a demoted one must be promoted.
             self.until(group, |members| match members.get(&node) {
-                Some(role) if role.votes() => NextStep::Done,
+                Some(role) if role.is_voter() => NextStep::Done,
                 None => NextStep::Ask(MemberChange::Add { node, address }),
                 Some(MemberRole::Learner) => NextStep::Ask(MemberChange::Promote { node }),
                 Some(_) => NextStep::Wait,
@@ -219,7 +219,7 @@ enum NextStep {
 pub(super) fn check_members_can_change(context: &FaultContext<'_>) -> Result<(), String> {
     context.check_admin(Operator::Members)?;
     context.check_caught_up()?;
-    if context.control.only_replaces_members() && !context.held().is_empty() {
+    if context.control.only_replaces_members() && !context.held_nodes().is_empty() {
         return Err("this system can only replace one member, while all others run".to_owned());
     }
     let nodes = context.nodes;

@@ -13,7 +13,7 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::json;
 
 use super::corrupt_file::{
-    CORRUPT_FILE, NOTICE_PATIENCE, NodesRefusingToStart, has_ended, reaction,
+    CORRUPT_FILE, NOTICE_PATIENCE, NodesRefusingToStart, describe_reaction, has_ended,
 };
 use super::on_disks::choose;
 use super::selector::Selector;
@@ -52,7 +52,7 @@ impl Fault for RunningDamage {
     }
 
     fn footprint(&self, nodes: usize) -> Footprint {
-        Footprint::damaging(self.selector.count(nodes))
+        Footprint::damaging(self.selector.node_count(nodes))
     }
 
     fn install(
@@ -154,7 +154,7 @@ impl ActiveFault for Damaged {
         let mut sentences = Vec::new();
         for victim in &self.victims {
             let node = victim.node;
-            let reaction = reaction(node, context, Instant::now());
+            let reaction = describe_reaction(node, context, Instant::now());
             match victim.restore(context) {
                 Ok(restored) => {
                     let flipped = victim.rot.files().count();
@@ -171,7 +171,7 @@ impl ActiveFault for Damaged {
         let deadline = Instant::now() + NOTICE_PATIENCE;
         let mut refusing = self.nodes.clone();
         refusing.retain(|&node| {
-            reaction(node, context, deadline);
+            describe_reaction(node, context, deadline);
             context.control.excuse_errors(node, false);
             has_ended(node, context)
         });

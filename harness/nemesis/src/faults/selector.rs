@@ -45,12 +45,12 @@ impl Selector {
     }
 
     /// The most similar selector of a single node.
-    pub(super) fn single(self) -> Selector {
+    pub(super) fn to_single_node(self) -> Selector {
         if self == Selector::Leader { self } else { Selector::One }
     }
 
     /// Number of nodes that it selects in a cluster of this size without other faults.
-    pub(super) fn count(self, nodes: usize) -> usize {
+    pub(super) fn node_count(self, nodes: usize) -> usize {
         let minority = (nodes - 1) / 2;
         match self {
             Selector::One | Selector::Leader | Selector::Same => 1,
@@ -71,8 +71,8 @@ impl Selector {
         rng: &mut ChaCha8Rng,
     ) -> Result<Vec<NodeId>, String> {
         match context.named {
-            [] => self.draw(context.nodes, &context.held(), leader, rng),
-            named => unless_held(named, &context.held()),
+            [] => self.draw(context.nodes, &context.held_nodes(), leader, rng),
+            named => unless_held(named, &context.held_nodes()),
         }
     }
 
@@ -80,7 +80,7 @@ impl Selector {
     ///
     /// # Errors
     /// Fails if another fault holds every node. The record has the adapter file all the same.
-    pub(super) fn choose(
+    pub(super) fn select_and_hold(
         self,
         what: &str,
         context: &FaultContext<'_>,
@@ -90,7 +90,7 @@ impl Selector {
         if context.named.is_empty() {
             record.description = format!("{what} {self}");
         }
-        let leader = self.leader(context);
+        let leader = self.leader_if_needed(context);
         let known_leader =
             leader.filter(|_| context.aim.is_none() || context.known_leader().is_some());
         let same = (self == Selector::Same).then(|| context.same_node()).transpose()?;
@@ -98,7 +98,7 @@ impl Selector {
         // A fault that can choose among free nodes leaves the nodes of other faults alone.
         let has_choice = named.is_empty()
             && self != Selector::Leader
-            && self.count(context.nodes.len()) <= context.nodes_left(0);
+            && self.node_count(context.nodes.len()) <= context.nodes_left(0);
         let yields = |holder| !has_choice && self.takes_over_from(holder, context);
         let chosen = context.holds.take_over(context.index, yields, |held| {
             let mut nodes = match named {
@@ -143,7 +143,7 @@ impl Selector {
     }
 
     /// Asks for the leader, if this selector needs it.
-    pub(super) fn leader(self, context: &FaultContext<'_>) -> Option<NodeId> {
+    pub(super) fn leader_if_needed(self, context: &FaultContext<'_>) -> Option<NodeId> {
         if self == Selector::Leader { context.leader() } else { None }
     }
 
@@ -165,7 +165,7 @@ impl Selector {
             return Ok(Vec::from_iter(leader.or_else(|| free.choose(rng).copied())));
         }
         free.shuffle(rng);
-        free.truncate(self.count(nodes.len()));
+        free.truncate(self.node_count(nodes.len()));
         free.sort_unstable();
         Ok(free)
     }

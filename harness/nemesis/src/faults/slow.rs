@@ -61,7 +61,7 @@ impl Fault for Slow {
     }
 
     fn footprint(&self, nodes: usize) -> Footprint {
-        Footprint::holding(self.selector.count(nodes))
+        Footprint::holding(self.selector.node_count(nodes))
     }
 
     fn install(
@@ -70,7 +70,7 @@ impl Fault for Slow {
         rng: &mut ChaCha8Rng,
         record: &mut FaultRecord,
     ) -> Result<Installed, Skipped> {
-        let nodes = self.selector.choose("slow", context, rng, record)?;
+        let nodes = self.selector.select_and_hold("slow", context, rng, record)?;
         record.parameters = json!({
             "selector": self.selector,
             "stopped_ms": self.stopped_ms,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use rand::seq::IndexedRandom;
 use systems::{AdminAction, Operator};
 
-use super::admin_loop::{AdminLoop, another};
+use super::admin_loop::{AdminLoop, random_non_leader};
 use crate::fault::{Fault, FaultKind};
 
 /// Snapshots by admin commands.
@@ -45,7 +45,7 @@ admin commands in [operators].",
             }),
             commands("leader", |_, leader, _| Some(AdminAction::Snapshot { node: leader? })),
             commands("followers", |nodes, leader, random| {
-                let node = another(nodes, leader, random)?;
+                let node = random_non_leader(nodes, leader, random)?;
                 Some(AdminAction::Snapshot { node })
             }),
         ]

@@ -19,7 +19,7 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::json;
 
 use super::corrupt_file::has_ended;
-use super::lost_copy::{LAG, LENGTH_MIN, kill, names, start, substitute, take_all};
+use super::lost_copy::{LAG, LENGTH_MIN, fallback_variant, join_node_names, kill, start, take_all};
 use super::on_nodes::each_at_once;
 use super::roster::Memberships;
 use super::selector::Selector;
@@ -63,10 +63,10 @@ impl Fault for SpreadDamage {
         record: &mut FaultRecord,
     ) -> Result<Installed, Skipped> {
         let Some(roster) = full_roster(context) else {
-            return substitute(rng).install(context, rng, record);
+            return fallback_variant(rng).install(context, rng, record);
         };
         let nodes = take_all(context, rng)?;
-        let (lagging, rest) = nodes.split_at(Selector::Minority.count(nodes.len()));
+        let (lagging, rest) = nodes.split_at(Selector::Minority.node_count(nodes.len()));
         context.begin_damage(&nodes)?;
         let before = level(context, lagging, rest, &roster)?;
         record.targets = context.nodes.to_vec();
@@ -79,15 +79,18 @@ impl Fault for SpreadDamage {
         patterns.shuffle(rng);
         let mut flips = Flips::default();
         for node in expendable(context, rest, &before) {
-            problems.extend(flips.add(context, node, &patterns, rng).err());
+            problems.extend(flips.flip_file_bit(context, node, &patterns, rng).err());
             patterns.rotate_left(1);
         }
         problems.extend(start(&nodes, context));
         let damaged = flips.nodes();
-        record.description =
-            format!("damage the state of {} while {} lags", names(&damaged), names(lagging));
+        record.description = format!(
+            "damage the state of {} while {} lags",
+            join_node_names(&damaged),
+            join_node_names(lagging)
+        );
         record.parameters = json!({ "damaged": damaged, "lagging": lagging });
-        let seen = flips.observe(context, &problems);
+        let seen = flips.observe_reactions(context, &problems);
         Ok(Installed::new(Damaged { nodes, flips }, seen, false))
     }
 }

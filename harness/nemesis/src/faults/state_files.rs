@@ -12,7 +12,7 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::json;
 use systems::AdminAction;
 
-use super::corrupt_file::reaction;
+use super::corrupt_file::describe_reaction;
 use super::lost_copy::{START_TIMEOUT, kill, start};
 use super::roster::Memberships;
 use crate::context::{FaultContext, Observation};
@@ -28,7 +28,7 @@ struct Flip {
 
 impl Flips {
     /// Flips a bit in a file of a killed node that matches the first pattern for which it has one.
-    pub(super) fn add(
+    pub(super) fn flip_file_bit(
         &mut self,
         context: &FaultContext<'_>,
         node: NodeId,
@@ -54,12 +54,16 @@ impl Flips {
     }
 
     /// Waits for the reactions of the damaged nodes, which were started, and describes them.
-    pub(super) fn observe(&self, context: &FaultContext<'_>, problems: &[String]) -> Observation {
+    pub(super) fn observe_reactions(
+        &self,
+        context: &FaultContext<'_>,
+        problems: &[String],
+    ) -> Observation {
         let deadline = Instant::now() + START_TIMEOUT;
         let mut evidence = BTreeMap::new();
         let mut sentences = Vec::new();
         for (&node, Flip { damage, .. }) in &self.0 {
-            let reaction = reaction(node, context, deadline);
+            let reaction = describe_reaction(node, context, deadline);
             let file = damage.file.display();
             sentences.push(format!("{node}: {file} damaged at byte {}, {reaction}", damage.offset));
             evidence.insert(node.to_string(), json!({ "damage": damage, "reaction": reaction }));

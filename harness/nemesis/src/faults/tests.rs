@@ -81,7 +81,7 @@ fn acts_and_is_undone(plan: &[PlannedFault]) {
         let is_in_turn = planned.kind == &ROLLING_RESTART;
         assert_eq!(quorum_left, json!(!takes_majority || is_in_turn), "{name:?}");
         assert!(cluster.all_run(), "{name:?}");
-        assert!(cluster.members().values().all(|role| role.votes()), "{name:?}");
+        assert!(cluster.members().values().all(|role| role.is_voter()), "{name:?}");
         assert_eq!(cluster.members().len(), 5, "{name:?}");
         assert!(cluster.wiped.lock().is_empty(), "{name:?}");
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use systems::{AdminAction, Operator};
 
-use super::admin_loop::{AdminLoop, another};
+use super::admin_loop::{AdminLoop, random_non_leader};
 use crate::fault::{Fault, FaultKind};
 
 /// Transfers of leadership by admin commands.
@@ -39,7 +39,7 @@ commands then fail, which the record counts. Needs the admin commands in [operat
                 operator: Operator::Transfer,
                 variant: "anybody",
                 next: |nodes, leader, random| {
-                    let to = another(nodes, leader, random)?;
+                    let to = random_non_leader(nodes, leader, random)?;
                     Some(AdminAction::Transfer { to: Some(to) })
                 },
                 pause_ms: PAUSE_MS,

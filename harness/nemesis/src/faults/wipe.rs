@@ -66,7 +66,7 @@ impl Fault for Wipe {
     }
 
     fn footprint(&self, nodes: usize) -> Footprint {
-        Footprint::of_operator(self.selector.count(nodes))
+        Footprint::of_operator(self.selector.node_count(nodes))
     }
 
     fn install(
@@ -75,11 +75,11 @@ impl Fault for Wipe {
         rng: &mut ChaCha8Rng,
         record: &mut FaultRecord,
     ) -> Result<Installed, Skipped> {
-        let replacement = Wipe { selector: self.selector.single(), as_before: false };
+        let replacement = Wipe { selector: self.selector.to_single_node(), as_before: false };
         if context.control.only_replaces_members() && *self != replacement {
             return replacement.install(context, rng, record);
         }
-        let nodes = self.selector.choose("wipe", context, rng, record)?;
+        let nodes = self.selector.select_and_hold("wipe", context, rng, record)?;
         check_members_can_change(context)?;
         record.parameters = json!({
             "selector": self.selector,
@@ -92,7 +92,7 @@ impl Fault for Wipe {
         let mut problems = Vec::new();
         record.installed_time = Some(context.now());
         for &node in &nodes {
-            match empty(context, node) {
+            match kill_and_wipe(context, node) {
                 Ok(bytes) => drop(lost.insert(node, bytes)),
                 Err(error) => problems.push(format!("wipe {node}: {error}")),
             }
@@ -119,7 +119,10 @@ impl Fault for Wipe {
 }
 
 /// Kills a node and deletes its data. Returns the number of deleted bytes.
-pub(super) fn empty(context: &FaultContext<'_>, node: NodeId) -> Result<u64, PlatformError> {
+pub(super) fn kill_and_wipe(
+    context: &FaultContext<'_>,
+    node: NodeId,
+) -> Result<u64, PlatformError> {
     context.platform.process().kill(node)?;
     context.control.wipe(node)
 }
@@ -143,11 +146,11 @@ impl Wiped {
         if let Some(time) = self.runs_until.take() {
             std::thread::sleep(time.saturating_duration_since(Instant::now()));
         }
-        let mut changes = Changes::repair(context, RETURN_PATIENCE);
+        let mut changes = Changes::for_repair(context, RETURN_PATIENCE);
         while let Some(&node) = self.waiting.last() {
             let failed = |error: PlatformError| format!("cannot restart {node}: {error}");
             // Anything that the node wrote since then comes from a member without its votes.
-            empty(context, node).map_err(failed)?;
+            kill_and_wipe(context, node).map_err(failed)?;
             changes.remove(node, &self.before)?;
             if context.control.adds_before_start() {
                 changes.add(node, &self.before)?;

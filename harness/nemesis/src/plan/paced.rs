@@ -18,7 +18,7 @@ use super::{
 };
 use crate::fault::{ClusterShape, Fault, FaultKind};
 use crate::faults::{PARTITION, with_leader_in_minority};
-use crate::footprint::separate;
+use crate::footprint::resolve_conflicts;
 use crate::sequence::EPISODE_GAP;
 
 /// Seconds for which a fault of the leader outlasts the failover. After a short time its clients still
@@ -60,7 +60,7 @@ pub fn lead_out(time_limit: Duration) -> Duration {
 }
 
 /// Draws the faults of a run with adaptive timing, sorted by start time. The interval of the options is not used.
-pub fn paced(options: &PlanOptions) -> Vec<PlannedFault> {
+pub fn plan_paced_faults(options: &PlanOptions) -> Vec<PlannedFault> {
     if options.kinds.is_empty() {
         return Vec::new();
     }
@@ -125,7 +125,7 @@ pub fn paced(options: &PlanOptions) -> Vec<PlannedFault> {
         let planned =
             |(kind, fault)| PlannedFault { start, stop, kind, fault, seed: drawing.rng.random() };
         let faults = faults.into_iter().map(planned).collect();
-        drawing.faults.extend(separate(faults, usize::from(options.nodes)));
+        drawing.faults.extend(resolve_conflicts(faults, usize::from(options.nodes)));
         start = stop;
         was_aimed = is_short;
     }
@@ -215,7 +215,7 @@ mod tests {
     #[test]
     fn most_faults_hit_the_leader_some_twice_in_a_row_and_some_one_way() {
         for seed in 0..20 {
-            let plan = paced(&options(&[&PARTITION], 60, seed));
+            let plan = plan_paced_faults(&options(&[&PARTITION], 60, seed));
             let with = |word| plan.iter().filter(|it| it.fault.variant().contains(word)).count();
             assert!(2 * with("leader") > plan.len() && with("leader, incoming") > 0, "seed {seed}");
             let overlaps = plan.windows(2).filter(|pair| pair[0].stop >= pair[1].start);
@@ -226,7 +226,7 @@ mod tests {
             assert_eq!(long, [LEADER_CUT_OFF]);
             assert_eq!(plan[0].fault.variant(), LEADER_CUT_OFF);
         }
-        let plan = paced(&options(&[&PARTITION], 600, 1));
+        let plan = plan_paced_faults(&options(&[&PARTITION], 600, 1));
         assert!(plan.windows(2).any(|pair| pair[1].start - pair[0].stop == TWICE_PAUSE));
     }
 
@@ -234,13 +234,13 @@ mod tests {
     fn every_kind_fits_into_a_run_of_any_length() {
         for (&kind, seconds) in FAULTS.iter().zip([1, 4, 60].into_iter().cycle()) {
             let options = options(&[kind], seconds, 1);
-            let plan = paced(&options);
+            let plan = plan_paced_faults(&options);
             let is_within = |it: &PlannedFault| it.start < it.stop && it.stop < options.time_limit;
             assert!(!plan.is_empty() && plan.iter().all(is_within), "{kind:?}");
         }
         for seed in 0..50 {
             let options = options(&[&PARTITION, &KILL, &PAUSE], 15, seed);
-            assert_eq!(left_out(&options, &paced(&options)), [""; 0], "seed {seed}");
+            assert_eq!(left_out(&options, &plan_paced_faults(&options)), [""; 0], "seed {seed}");
         }
     }
 }

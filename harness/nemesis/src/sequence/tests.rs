@@ -18,7 +18,7 @@ fn begin(sequence: &Sequence, index: usize, node: u16) {
     let mut record = planned_record(index, "kill", "one", 0);
     record.outcome = FaultOutcome::Installed;
     record.targets = vec![NodeId(node)];
-    sequence.note(&mut record);
+    sequence.record_step(&mut record);
 }
 
 #[test]
@@ -50,10 +50,10 @@ fn an_episode_begins_only_after_a_confirmed_recovery() {
     assert!(begins(0));
     begin(&sequence, 0, 1);
     assert!(!begins(1), "the fault is in force");
-    assert_eq!(*sequence.unconfirmed().borrow(), None);
+    assert_eq!(*sequence.watch_unconfirmed_recovery().borrow(), None);
     sequence.finish(0, || Duration::from_millis(2500));
     assert!(!begins(2), "the cluster has not recovered");
-    let healed = sequence.unconfirmed().borrow().unwrap();
+    let healed = sequence.watch_unconfirmed_recovery().borrow().unwrap();
     sequence.confirm_recovery(healed);
     assert!(begins(3));
     assert_eq!(sequence.latest_episode(), Some(0));

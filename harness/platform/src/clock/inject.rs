@@ -16,20 +16,20 @@ pub(crate) fn trace_me() -> Result<(), i32> {
 }
 
 /// Gives the clock behind `descriptor` (a descriptor of the child) to a child that stops at its
-/// exec, and continues the child. A launcher stays traced instead, until [`follow`] sees its exec.
+/// exec, and continues the child. A launcher stays traced instead, until [`continue_traced_child`] sees its exec.
 ///
 /// # Errors
 /// Returns the errno. The child may then be stopped, and must be killed.
 pub(crate) fn give_clock(child: i32, descriptor: i32) -> Result<(), i32> {
     await_stop(child)?;
-    follow(child, descriptor, libc::SIGTRAP)
+    continue_traced_child(child, descriptor, libc::SIGTRAP)
 }
 
 /// Continues a traced child that has stopped with this signal. SIGTRAP follows an exec.
 ///
 /// # Errors
 /// Returns the errno. The child may then be stopped, and must be killed.
-pub(crate) fn follow(child: i32, descriptor: i32, signal: i32) -> Result<(), i32> {
+pub(crate) fn continue_traced_child(child: i32, descriptor: i32, signal: i32) -> Result<(), i32> {
     let (request, passed_on) = match signal {
         libc::SIGTRAP if super::launcher::is_launcher(child) => (libc::PTRACE_CONT, 0),
         libc::SIGTRAP => {

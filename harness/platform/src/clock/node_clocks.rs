@@ -62,7 +62,7 @@ impl Clocks for NodeClocks {
     }
 
     fn check_reach(&self, pid: i32) -> Result<(), String> {
-        match reach::missed(&reach::processes(pid)?) {
+        match reach::process_without_fake_clock(&reach::processes(pid)?) {
             None => Ok(()),
             Some(name) => Err(format!(
                 "its process `{name}` runs on the machine's clock\n\

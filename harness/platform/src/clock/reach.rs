@@ -43,7 +43,7 @@ pub(super) fn has_clock(pid: i32) -> bool {
 
 /// The name of a process that needs the fake clock and lacks it. Waits until new processes have exited, or are too old
 /// to be short commands.
-pub(super) fn missed(processes: &[i32]) -> Option<String> {
+pub(super) fn process_without_fake_clock(processes: &[i32]) -> Option<String> {
     let latest = Instant::now() + SHORT_LIFE;
     processes.iter().find_map(|&pid| {
         loop {
@@ -92,9 +92,9 @@ mod tests {
         child.stdin.as_mut().unwrap().write_all(b"x").unwrap();
         child.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
         let pids = [child.id().cast_signed()];
-        let running = missed(&pids);
+        let running = process_without_fake_clock(&pids);
         child.wait().unwrap();
-        [running, missed(&pids)]
+        [running, process_without_fake_clock(&pids)]
     }
 
     #[test]
@@ -107,7 +107,7 @@ mod tests {
     #[test]
     fn a_short_command_is_not_missed() {
         let mut child = Command::new("true").spawn().unwrap();
-        assert_eq!(missed(&[child.id().cast_signed()]), None);
+        assert_eq!(process_without_fake_clock(&[child.id().cast_signed()]), None);
         child.wait().unwrap();
     }
 }

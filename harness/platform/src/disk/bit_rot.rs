@@ -13,7 +13,7 @@ use rand::seq::IteratorRandom;
 use rand_chacha::ChaCha8Rng;
 use serde::Serialize;
 
-use super::damage::{choose, window};
+use super::damage::{choose, range_around};
 use super::data_loss::file_names;
 
 /// Attempts to find written data anywhere in a file, before the search moves towards its start.
@@ -146,7 +146,7 @@ impl BitRot {
 impl Excerpt {
     /// Leaves out trailing zeros, where the node may append its next record.
     fn around(file: &File, offset: u64, size: u64) -> io::Result<Excerpt> {
-        let (start, end) = window(offset, size);
+        let (start, end) = range_around(offset, size);
         let mut bytes = vec![0; (end - start) as usize];
         file.read_exact_at(&mut bytes, start)?;
         bytes.truncate(bytes.iter().rposition(|&byte| byte != 0).map_or(0, |last| last + 1));

@@ -77,7 +77,7 @@ impl Damage {
         }
         let offset = place(&file, size, rng)?;
         let (from, until) = match kind {
-            DamageKind::Flip => window(offset, size),
+            DamageKind::Flip => range_around(offset, size),
             DamageKind::Cut => (offset, size),
         };
         let mut old = vec![0; usize::try_from(until - from).map_err(io::Error::other)?];
@@ -108,7 +108,7 @@ impl Damage {
             file.write_all_at(&self.old, self.offset)?;
             return Ok(true);
         };
-        let (from, _) = window(self.offset, self.size);
+        let (from, _) = range_around(self.offset, self.size);
         let mut expected = self.old.clone();
         expected[(self.offset - from) as usize] ^= 1 << bit;
         let mut found = vec![0; expected.len()];
@@ -143,7 +143,7 @@ fn place(file: &File, size: u64, rng: &mut ChaCha8Rng) -> io::Result<u64> {
     let mut offset = 0;
     for _ in 0..PLACES_MAX {
         offset = rng.random_range(0..size);
-        let (from, until) = window(offset, size);
+        let (from, until) = range_around(offset, size);
         let mut around = [0; 2 * WINDOW as usize];
         let around = &mut around[..(until - from) as usize];
         file.read_exact_at(around, from)?;
@@ -154,7 +154,7 @@ fn place(file: &File, size: u64, rng: &mut ChaCha8Rng) -> io::Result<u64> {
     Ok(offset)
 }
 
-pub(super) fn window(offset: u64, size: u64) -> (u64, u64) {
+pub(super) fn range_around(offset: u64, size: u64) -> (u64, u64) {
     (offset.saturating_sub(WINDOW), (offset + WINDOW).min(size))
 }
 

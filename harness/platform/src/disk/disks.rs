@@ -50,7 +50,7 @@ impl Disks {
     }
 
     /// The reason why there are no disks; none if there are.
-    pub fn missing(&self) -> Option<&str> {
+    pub fn missing_reason(&self) -> Option<&str> {
         self.disks.is_empty().then_some(self.missing.as_str())
     }
 

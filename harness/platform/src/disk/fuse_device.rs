@@ -10,7 +10,7 @@ use parking_lot::{Mutex, MutexGuard};
 
 use super::device::Device;
 use super::mount::Mounted;
-use super::node_disk::os;
+use super::node_disk::to_os_error;
 use super::state::Shared;
 use super::{DiskConditions, DiskCounters, DiskModel, LossReport, NameRule, PowerLoss, Unsynced};
 use crate::PlatformError;
@@ -29,8 +29,8 @@ impl FuseDevice {
     /// Creates it in a node's folder. Requires a mount namespace of the harness.
     pub(super) fn new(folder: &Path, rule: NameRule) -> Result<FuseDevice, PlatformError> {
         let backing = folder.join("backing");
-        fs::create_dir_all(&backing).map_err(os("create", &backing))?;
-        let shared = Shared::open(&backing, rule).map_err(os("open", &backing))?;
+        fs::create_dir_all(&backing).map_err(to_os_error("create", &backing))?;
+        let shared = Shared::open(&backing, rule).map_err(to_os_error("open", &backing))?;
         let (folder, shared) = (folder.to_owned(), Arc::new(shared));
         Ok(FuseDevice { folder, shared, mounted: Mutex::new(None) })
     }
@@ -116,11 +116,11 @@ impl Device for FuseDevice {
     }
 
     fn changes(&self) -> Option<u64> {
-        Some(self.shared.lock().tree.changes())
+        Some(self.shared.lock().tree.change_count())
     }
 
     fn lose_power(&self, unsynced: Unsynced) -> Result<PowerLoss, PlatformError> {
-        self.shared.lose_power(unsynced).map_err(os("undo changes in", &self.folder))
+        self.shared.lose_power(unsynced).map_err(to_os_error("undo changes in", &self.folder))
     }
 
     fn last_loss(&self) -> Option<LossReport> {
@@ -135,8 +135,9 @@ impl Device for FuseDevice {
     fn remove(&self) -> Result<(), PlatformError> {
         self.unmount()?;
         let (data, backing) = (self.folder.join("data"), self.folder.join("backing"));
-        fs::rename(backing.join("files/data"), &data).map_err(os("move the data to", &data))?;
-        fs::remove_dir_all(&backing).map_err(os("remove", &backing))?;
-        fs::remove_dir(self.root()).map_err(os("remove", &self.root()))
+        fs::rename(backing.join("files/data"), &data)
+            .map_err(to_os_error("move the data to", &data))?;
+        fs::remove_dir_all(&backing).map_err(to_os_error("remove", &backing))?;
+        fs::remove_dir(self.root()).map_err(to_os_error("remove", &self.root()))
     }
 }

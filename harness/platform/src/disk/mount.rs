@@ -51,7 +51,7 @@ impl Mounted {
     /// Unmounts a file system that stopped by itself. Returns the reason.
     pub(super) fn give_up(self) -> String {
         let detached = detach(&self.target);
-        self.shared.end();
+        self.shared.stop_sync_thread();
         let why = match self.session.guard.join() {
             Ok(Ok(())) => "its session ended without an error".to_owned(),
             Ok(Err(error)) => format!("its session ended: {error}"),
@@ -66,7 +66,7 @@ impl Mounted {
     /// Detaches the file system: every open request fails, and all caches are dropped.
     pub(super) fn unmount(self) -> Result<(), PlatformError> {
         detach(&self.target)?;
-        self.shared.end();
+        self.shared.stop_sync_thread();
         let deadline = Instant::now() + END_TIMEOUT;
         while !(self.session.guard.is_finished() && self.late.is_finished()) {
             if Instant::now() >= deadline {

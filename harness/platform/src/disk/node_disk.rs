@@ -40,24 +40,24 @@ pub struct Disk {
 impl Disk {
     /// Creates a disk in a node's folder. Requires a mount namespace of the harness.
     pub fn new(folder: &Path, rule: NameRule) -> Result<Disk, PlatformError> {
-        Disk::on(folder, Box::new(FuseDevice::new(folder, rule)?))
+        Disk::with_device(folder, Box::new(FuseDevice::new(folder, rule)?))
     }
 
     /// Creates a disk in a node's folder with the device of another platform.
-    pub fn on(folder: &Path, device: Box<dyn Device>) -> Result<Disk, PlatformError> {
+    pub fn with_device(folder: &Path, device: Box<dyn Device>) -> Result<Disk, PlatformError> {
         let disk = Disk {
             folder: folder.to_owned(),
             device,
             meter: Mutex::default(),
             conditions: Mutex::new(DiskConditions::NONE),
         };
-        fs::create_dir_all(disk.root()).map_err(os("create", &disk.root()))?;
+        fs::create_dir_all(disk.root()).map_err(to_os_error("create", &disk.root()))?;
         disk.device.mount()?;
         // The data directory itself is durable from the start, whether or not a store syncs its
         // parent.
-        fs::create_dir_all(disk.data()).map_err(os("create", &disk.data()))?;
+        fs::create_dir_all(disk.data()).map_err(to_os_error("create", &disk.data()))?;
         let probe = disk.root().join(PROBE);
-        fs::write(&probe, DURABLE).map_err(os("write", &probe))?;
+        fs::write(&probe, DURABLE).map_err(to_os_error("write", &probe))?;
         disk.sync_all();
         Ok(disk)
     }
@@ -171,16 +171,18 @@ impl Disk {
         let probe = self.root().join(PROBE);
         // While a sync of the root hangs, the kernel lets nobody look the probe up.
         self.device.abandon_syncs();
-        self.overwrite_probe(FLEETING).map_err(os("write", &probe))?;
+        self.overwrite_probe(FLEETING).map_err(to_os_error("write", &probe))?;
         self.device.unmount()?;
         let loss = self.device.lose_power(unsynced)?;
         self.device.mount()?;
         let behind = self.device.content().join(PROBE);
         let expected = match unsynced {
             Unsynced::Lost => DURABLE.to_owned(),
-            Unsynced::Torn(_) => fs::read_to_string(&behind).map_err(os("read", &behind))?,
+            Unsynced::Torn(_) => {
+                fs::read_to_string(&behind).map_err(to_os_error("read", &behind))?
+            }
         };
-        let seen = fs::read_to_string(&probe).map_err(os("read", &probe))?;
+        let seen = fs::read_to_string(&probe).map_err(to_os_error("read", &probe))?;
         if seen != expected {
             return Err(PlatformError::Unsupported(format!(
                 "the simulated power loss failed: the probe file {} has {seen:?} instead of \
@@ -188,7 +190,7 @@ impl Disk {
                 probe.display()
             )));
         }
-        fs::write(&probe, DURABLE).map_err(os("write", &probe))?;
+        fs::write(&probe, DURABLE).map_err(to_os_error("write", &probe))?;
         self.sync_all();
         Ok(loss)
     }
@@ -207,7 +209,7 @@ impl Disk {
     /// may be running.
     pub fn files(&self) -> Result<Vec<PathBuf>, PlatformError> {
         let data = self.stored_data();
-        file_names(&data).map_err(os("list the files in", &data))
+        file_names(&data).map_err(to_os_error("list the files in", &data))
     }
 
     /// Flips a random bit in one of [`Disk::files`], under the same conditions as [`Disk::damage`].
@@ -235,7 +237,8 @@ impl Disk {
         self.check_mounted()?;
         self.begin_phase(Usage::Unused);
         let stored = self.stored_data();
-        rot.add(&self.data(), &stored, bits, rng).map_err(os("flip a bit in", &self.data()))
+        rot.add(&self.data(), &stored, bits, rng)
+            .map_err(to_os_error("flip a bit in", &self.data()))
     }
 
     /// Restores the flipped bits that still exist, and returns their number. The node must be dead.
@@ -247,7 +250,7 @@ impl Disk {
     /// may be running.
     pub fn baseline(&self) -> Result<Baseline, PlatformError> {
         let data = self.stored_data();
-        Baseline::read(&data).map_err(os("read the files in", &data))
+        Baseline::read(&data).map_err(to_os_error("read the files in", &data))
     }
 
     /// Damages bytes that were written since the baseline, or removes a file or folder, under the
@@ -265,7 +268,7 @@ impl Disk {
         let aside = self.device.content().join("removed");
         let loss = self.alter(|data| DataLoss::inflict(data, &aside, kind, baseline, rng))?;
         let loss = loss.ok_or_else(|| PlatformError::Unsupported("it has no data".to_owned()))?;
-        if !loss.is_in(&self.data()).map_err(os("read", &loss.path))? {
+        if !loss.is_in(&self.data()).map_err(to_os_error("read", &loss.path))? {
             let path = loss.path.display();
             return Err(PlatformError::Unsupported(format!("the damage to {path} is not visible")));
         }
@@ -290,7 +293,7 @@ impl Disk {
         self.device.unmount()?;
         self.sync_all();
         let data = self.stored_data();
-        let changed = change(&data).map_err(os("change a file in", &data));
+        let changed = change(&data).map_err(to_os_error("change a file in", &data));
         // A simulation records the changes of the harness too.
         self.sync_all();
         self.device.mount()?;
@@ -311,7 +314,7 @@ impl Drop for Disk {
     }
 }
 
-pub(super) fn os(verb: &str, path: &Path) -> impl FnOnce(io::Error) -> PlatformError {
+pub(super) fn to_os_error(verb: &str, path: &Path) -> impl FnOnce(io::Error) -> PlatformError {
     let what = format!("{verb} {}", path.display());
     move |error| PlatformError::os(what, error)
 }

@@ -204,7 +204,7 @@ impl Shared {
         }
     }
 
-    /// Runs the thread that answers late fsyncs, until [`Shared::end`].
+    /// Runs the thread that answers late fsyncs, until [`Shared::stop_sync_thread`].
     pub(super) fn answer_late(&self) {
         let mut state = self.lock();
         while !state.is_ending {
@@ -217,7 +217,7 @@ impl Shared {
     }
 
     /// Ends the thread for late fsyncs.
-    pub(super) fn end(&self) {
+    pub(super) fn stop_sync_thread(&self) {
         self.lock().is_ending = true;
         self.changed.notify_all();
     }

@@ -18,7 +18,7 @@ pub(super) struct Block {
 
 impl Block {
     /// Takes a free block. The search begins at a block that depends on the process id.
-    pub(super) fn take() -> Result<Block, PlatformError> {
+    pub(super) fn reserve() -> Result<Block, PlatformError> {
         let first = std::process::id().to_le_bytes()[0];
         for offset in 0..=u8::MAX {
             let third = first.wrapping_add(offset);

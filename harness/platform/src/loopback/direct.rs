@@ -29,7 +29,7 @@ impl Direct {
             let limits = format!("loopback supports between 1 and {NODES_MAX} nodes, not {nodes}");
             return Err(PlatformError::Unsupported(limits));
         }
-        let block = Block::take()?;
+        let block = Block::reserve()?;
         let mut addresses = BTreeMap::new();
         let mut reserved = Vec::new();
         for id in 1..=nodes {

@@ -21,7 +21,7 @@ impl Gates {
     }
 
     /// Closes these links and opens all others. Waits for every write in progress.
-    pub(super) fn replace(&self, links: &BTreeSet<Link>) {
+    pub(super) fn set_closed_links(&self, links: &BTreeSet<Link>) {
         *self.cut.write() = links.clone();
         self.changed.send_replace(());
     }

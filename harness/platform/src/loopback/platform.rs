@@ -53,7 +53,7 @@ impl Loopback {
             )));
         }
         let threads = ProxyThreads::start()?;
-        let block = Block::take()?;
+        let block = Block::reserve()?;
         let hosts = || (1..=nodes).map(|id| (NodeId(id), u8::try_from(id).expect("at most 9")));
         let gates = Arc::new(Gates::new());
         let arrivals = Arc::new(Arrivals::default());
@@ -200,7 +200,7 @@ impl Fabric for ProxyFabric {
     }
 
     fn cut(&self, links: &BTreeSet<Link>) -> Result<(), PlatformError> {
-        self.gates.replace(links);
+        self.gates.set_closed_links(links);
         Ok(())
     }
 

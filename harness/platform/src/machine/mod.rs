@@ -100,7 +100,10 @@ impl OwnFolders {
     ///
     /// # Errors
     /// Fails if the folder cannot be written.
-    pub fn tmp(&mut self, command: &NodeCommand) -> Result<Option<OwnFolder>, PlatformError> {
+    pub fn prepare_tmp(
+        &mut self,
+        command: &NodeCommand,
+    ) -> Result<Option<OwnFolder>, PlatformError> {
         self.named.add(command);
         self.prepare(TMP, &own_tmp(&command.log))
     }
@@ -120,7 +123,7 @@ impl OwnFolders {
         // Some file systems have no modes.
         let _ = fs::set_permissions(&path, Permissions::from_mode(0o1777));
         let mut shown = Vec::new();
-        for name in self.named.below(place) {
+        for name in self.named.names_in(place) {
             if self.make_mount_point(&Path::new(place).join(&name), path.join(&name))? {
                 shown.push(name);
             }

@@ -72,7 +72,7 @@ impl Machines {
         command: &NodeCommand,
     ) -> Result<MachinePlan, PlatformError> {
         let failed = |error| PlatformError::os(format!("prepare the machine of {node}"), error);
-        let tmp = self.folders.tmp(command)?.map(|own| Cover::new(TMP, &own));
+        let tmp = self.folders.prepare_tmp(command)?.map(|own| Cover::new(TMP, &own));
         let shm = self.folders.prepare(SHM, &shared_memory(node))?.map(|own| Cover::new(SHM, &own));
         let run = LINKED_RUN.lock().clone().filter(|folder| folder.exists());
         Ok(MachinePlan {

@@ -54,7 +54,7 @@ impl NamedEntries {
     }
 
     /// The names of the named entries in the folder `place`.
-    pub(super) fn below(&self, place: &str) -> Vec<OsString> {
+    pub(super) fn names_in(&self, place: &str) -> Vec<OsString> {
         let names = self.entries.iter().filter_map(|entry| entry.strip_prefix(place).ok());
         names.map(|name| name.as_os_str().to_owned()).collect()
     }

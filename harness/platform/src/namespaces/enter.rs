@@ -115,7 +115,7 @@ pub fn enter_keeping(options: &EnterOptions, needed: &[PathBuf]) -> Result<Enter
             drop(parent);
             become_inner(&alive, &mask)?;
             let outside_pid = outside_pid()?;
-            furnish(needed)?;
+            set_up_environment(needed)?;
             Ok(Entered { user_namespace, outside_pid })
         }
     }
@@ -146,7 +146,7 @@ pub(crate) fn unshare_all(user_namespace: UserNamespace) -> Result<bool, Platfor
 
 /// Sets up private mounts, an own /proc and /run, and loopback. Must be called by pid 1 of the new
 /// namespaces.
-pub(crate) fn furnish(needed: &[PathBuf]) -> Result<(), PlatformError> {
+pub(crate) fn set_up_environment(needed: &[PathBuf]) -> Result<(), PlatformError> {
     let none: Option<&str> = None;
     let hidden = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
     mount(Some("none"), "/", none, MsFlags::MS_REC | MsFlags::MS_PRIVATE, none)

@@ -14,6 +14,6 @@ const OWN_HOSTS: &str = "/run/hosts";
 pub(super) fn add(hosts: &Hosts) -> io::Result<()> {
     let Ok(of_machine) = fs::read(HOSTS) else { return Ok(()) };
 
-    fs::write(OWN_HOSTS, [hosts.lines().into_bytes(), of_machine].concat())?;
+    fs::write(OWN_HOSTS, [hosts.etc_hosts_lines().into_bytes(), of_machine].concat())?;
     Ok(mount(Some(OWN_HOSTS), HOSTS, None::<&str>, MsFlags::MS_BIND, None::<&str>)?)
 }

@@ -34,7 +34,7 @@ impl Namespaces {
     /// Builds the network of `nodes` nodes and checks that it carries packets. Call it after
     /// [`super::enter()`] and only once: it changes the network of this process for good.
     pub fn new(nodes: u16, fabric: FabricChoice) -> Result<Namespaces, PlatformError> {
-        Namespaces::with_hosts(&Hosts::usual(nodes), fabric)
+        Namespaces::with_hosts(&Hosts::with_default_addresses(nodes), fabric)
     }
 
     /// Like `new`, for nodes with these addresses and names.

@@ -33,13 +33,13 @@ impl Meter {
         if let Some(stub) = state.stub.take()
             && let Ok(tree) = Tree::read()
         {
-            state.cpu.update(Path::new(PROC), &tree.family(stub));
+            state.cpu.update(Path::new(PROC), &tree.with_descendants(stub));
         }
     }
 
     pub(super) fn sample(&self, tree: &Tree) -> Used {
         let mut state = self.0.lock();
-        let pids = state.stub.map(|stub| tree.family(stub)).unwrap_or_default();
+        let pids = state.stub.map(|stub| tree.with_descendants(stub)).unwrap_or_default();
         let cpu = state.cpu.update(Path::new(PROC), &pids);
         // Reading the memory can wait for a stuck disk.
         drop(state);

@@ -97,7 +97,7 @@ impl Listener {
     }
 
     /// Lets the call return 0.
-    pub(super) fn succeed(&self, call: Call) {
+    pub(super) fn reply_success(&self, call: Call) {
         self.answer(call, 0);
     }
 

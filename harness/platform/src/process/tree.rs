@@ -21,7 +21,7 @@ impl Tree {
     }
 
     /// `root` and its descendants, with parents before their children.
-    pub(super) fn family(&self, root: i32) -> Vec<i32> {
+    pub(super) fn with_descendants(&self, root: i32) -> Vec<i32> {
         let mut family = vec![root];
         let mut next = 0;
         while let Some(&member) = family.get(next) {
@@ -37,7 +37,7 @@ impl Tree {
 /// Every descendant of `root`, with its parent.
 pub(crate) fn descendants(root: i32) -> io::Result<BTreeMap<i32, i32>> {
     let tree = Tree::read()?;
-    Ok(tree.family(root).into_iter().skip(1).map(|pid| (pid, tree.0[&pid])).collect())
+    Ok(tree.with_descendants(root).into_iter().skip(1).map(|pid| (pid, tree.0[&pid])).collect())
 }
 
 /// The state of every thread of a process; empty if it is gone.

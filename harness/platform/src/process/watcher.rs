@@ -80,7 +80,7 @@ impl Watcher {
             } else if let CallKind::Truncate { descriptor } = call.kind {
                 let file = std::fs::read_link(format!("/proc/{}/fd/{descriptor}", call.thread));
                 if file.is_ok_and(|path| record::is_assertion_pipe(&path)) {
-                    listener.succeed(call);
+                    listener.reply_success(call);
                 } else {
                     listener.pass_on(call);
                 }
@@ -103,7 +103,7 @@ impl Watcher {
         match self.disk_of(call) {
             Some(disk) => {
                 disk.sync_file_system(&|| listener.is_awaited(call));
-                listener.succeed(call);
+                listener.reply_success(call);
             }
             None => listener.pass_on(call),
         }

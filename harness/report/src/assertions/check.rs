@@ -20,7 +20,7 @@ impl Assertions {
     /// The check, with an anomaly for each violated assertion.
     pub fn check(&self) -> Check {
         let evaluated = self.iter().filter(|assertion| assertion.is_evaluated).count();
-        let evaluated = words::counted(evaluated as u64, "evaluated assertion");
+        let evaluated = words::format_count(evaluated as u64, "evaluated assertion");
         let violations = self
             .iter()
             .filter_map(|assertion| Some((assertion, assertion.violation.as_ref()?)))
@@ -41,7 +41,8 @@ impl Assertions {
             summary += &format!("; this run did not reach {missed}");
         }
         if self.torn > 0 {
-            summary += &format!("; left out {}", words::counted(self.torn, "unfinished last line"));
+            summary +=
+                &format!("; left out {}", words::format_count(self.torn, "unfinished last line"));
         }
         if let Some(warning) = self.empty_files() {
             summary += &format!("; {warning}");
@@ -55,13 +56,13 @@ impl Assertions {
 
     /// A sentence for a run without an evaluation, whose programs declared assertions or left their
     /// files empty or unfinished.
-    pub(crate) fn unevaluated(&self) -> Option<String> {
+    pub(crate) fn unevaluated_message(&self) -> Option<String> {
         if self.has_evaluations() {
             return None;
         }
         let unfinished = || format!("a file in {NAME}/ ends within a line: {BUFFERED}");
         let warning = self.empty_files().or_else(|| (self.torn > 0).then(unfinished));
-        let declared = words::counted(self.all.len() as u64, "assertion");
+        let declared = words::format_count(self.all.len() as u64, "assertion");
         let declared = format!("The programs declared {declared} and evaluated none");
         match (self.all.is_empty(), warning) {
             (true, warning) => Some(format!("No assertion was recorded, and {}", warning?)),
@@ -72,7 +73,7 @@ impl Assertions {
 
     /// The sentence of `unevaluated`, as a warning, if violations may have been lost.
     pub(crate) fn warning(&self) -> Option<String> {
-        self.unevaluated().filter(|_| !self.empty.is_empty() || self.torn > 0)
+        self.unevaluated_message().filter(|_| !self.empty.is_empty() || self.torn > 0)
     }
 
     /// A warning about empty assertion files. They are no reason for an unknown verdict: a program that evaluates
@@ -116,5 +117,5 @@ fn list(items: impl ExactSizeIterator<Item = String>) -> String {
     let more = items.len().saturating_sub(NAMED_MAX);
     let mut named: Vec<String> = items.take(NAMED_MAX).collect();
     named.extend((more > 0).then(|| format!("{more} more")));
-    words::list(&named)
+    words::join_with_and(&named)
 }

@@ -66,21 +66,21 @@ fn without_an_evaluation_there_is_no_check() {
     assert_eq!(verdict("{\"antithesis_sdk\": {}}\n\n"), None);
     let declared = read(&(line("always", "a", None) + &line("unreachable", "b", None)));
     assert!(!declared.are_reported());
-    let told = declared.unevaluated().unwrap();
+    let told = declared.unevaluated_message().unwrap();
     assert_eq!(told, "The programs declared 2 assertions and evaluated none");
 }
 
 #[test]
 fn output_that_may_have_stayed_in_a_buffer_is_named() {
     let holds = line("always", "m", Some(true));
-    assert_eq!(Assertions::read(run_with(&[]).path()).unevaluated(), None);
+    assert_eq!(Assertions::read(run_with(&[]).path()).unevaluated_message(), None);
     assert!(!read("").are_reported());
-    let told = read("").unevaluated().unwrap();
+    let told = read("").unevaluated_message().unwrap();
     assert!(
         told.contains("assertions/n1-1.jsonl is empty: a program that does not flush"),
         "{told}"
     );
-    let told = read(&(line("always", "m", None) + &holds[..40])).unevaluated().unwrap();
+    let told = read(&(line("always", "m", None) + &holds[..40])).unevaluated_message().unwrap();
     assert!(told.contains("evaluated none, and a file in assertions/ ends within"), "{told}");
     let run = run_with(&[("n1-1.jsonl", &holds), ("n2-1.jsonl", ""), ("n3-1.jsonl", "")]);
     let check = Assertions::read(run.path()).check();
@@ -94,9 +94,9 @@ fn the_terminal_warns_of_an_empty_file() {
     let run = fixtures::run(&["none"]);
     let facts = fixtures::facts();
     let checks = vec![fixtures::valid_check()];
-    let events = fixtures::steady();
+    let events = fixtures::steady_read_events();
     let recording = crate::metrics::Recording::new(&run, &facts, &events, &[]);
-    let judged = analysis::judge(Some(folder.path()), recording, checks);
+    let judged = analysis::analyze_with_metrics(Some(folder.path()), recording, checks);
     let shown = terminal::summary_of(&judged, "report.html", Colour::Never);
     let warning = "warning     No assertion was recorded, and assertions/n1-1.jsonl is empty";
     assert!(shown.contains(warning), "{shown}");
@@ -184,7 +184,7 @@ fn each_violation_is_shown_with_its_node_location_and_details() {
     let run = fixtures::run(&["none"]);
     let facts = fixtures::facts();
     let checks: Vec<Check> = vec![fixtures::valid_check()];
-    let events = fixtures::steady();
+    let events = fixtures::steady_read_events();
     let results = analysis::analyze(Some(folder.path()), &run, &facts, &events, &[], checks);
     assert_eq!(results.exit_code, crate::exit_code::INVALID);
     let shown = terminal::summary(&run, &facts, &results, "report.html", Colour::Never);

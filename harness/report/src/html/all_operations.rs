@@ -20,7 +20,7 @@ use workloads::history::{EventKind, Value};
 use crate::html::ReportInput;
 use crate::html::plot::{FaultStrip, fault_label, fault_title};
 use crate::latency::base64_encode;
-use crate::operations::{TimedOperation, pair};
+use crate::operations::{TimedOperation, pair_events};
 use crate::words;
 
 /// Maximum number of operations on the page, and (below) of bytes for them.
@@ -35,7 +35,7 @@ const LANES_MAX: usize = 256;
 
 /// The section; empty without operations. `marked` are the operations of the counterexample.
 pub(crate) fn section(input: &ReportInput<'_>, marked: &[CounterexampleOperation]) -> Markup {
-    let all = pair(input.events);
+    let all = pair_events(input.events);
     let lanes = lanes(&all);
     let labels = BTreeMap::from_iter(marked.iter().map(|it| (it.invoke_index, it.label.as_str())));
     let is_marked = |it: &TimedOperation<'_>| labels.contains_key(&it.invocation.index);
@@ -93,7 +93,7 @@ pub(crate) fn section(input: &ReportInput<'_>, marked: &[CounterexampleOperation
             p {
                 "Each process has a lane, named after its node. After an unknown outcome another process continues in the lane."
                 @if packed.drawn < all.len() {
-                    " " strong { "This view has " (words::count(packed.drawn as u64)) " of " (words::counted(all.len() as u64, "operation")) }
+                    " " strong { "This view has " (words::count(packed.drawn as u64)) " of " (words::format_count(all.len() as u64, "operation")) }
                     @if limit < all.len() { ": the slowest, and those around the " (focus_name) }
                     @if packed.nodes_of_lanes.len() == LANES_MAX { ", in the first " (LANES_MAX) " lanes" }
                     ". The metrics and charts above are made from the whole history."
@@ -123,7 +123,7 @@ fn browser(focus_name: &str) -> Markup {
                 button type="button" data-all="earlier" { "← Earlier" }
                 button type="button" data-all="later" { "Later →" }
                 button type="button" data-all="reset" { "Whole run" }
-                button type="button" data-all="focus" { (words::sentence(focus_name)) }
+                button type="button" data-all="focus" { (words::capitalise(focus_name)) }
                 span.muted.mouse { "drag moves, Ctrl and wheel zooms; keys: arrows, + and -, 0" }
             }
             canvas #all-canvas tabindex="0" role="img" aria-label="all operations over time, one lane a process" {}
@@ -336,7 +336,7 @@ mod tests {
     fn each_operation_is_ten_numbers() {
         let op = |process, start, outcome| Op { process, f: "read", start, latency: 20, outcome };
         let events = fixtures::history(&[op(0, 1000, EventKind::Ok), op(5, 1010, EventKind::Fail)]);
-        let operations = pair(&events);
+        let operations = pair_events(&events);
         let packed = pack(operations.iter(), &lanes(&operations), &BTreeMap::new());
         assert_eq!((packed.drawn, packed.nodes_of_lanes.len()), (2, 2));
         assert_eq!(packed.functions.names, ["read"]);
@@ -357,7 +357,7 @@ mod tests {
             outcome: EventKind::Ok,
         };
         let events = fixtures::history(&Vec::from_iter((0..100).map(op)));
-        let is_kept = thin(100, 8, &slowest(&pair(&events), 10), 50);
+        let is_kept = thin(100, 8, &slowest(&pair_events(&events), 10), 50);
         let kept = Vec::from_iter((0..100).filter(|position| is_kept[*position]));
         assert_eq!(kept, [5, 35, 48, 49, 50, 51, 65, 95]);
     }
@@ -373,7 +373,7 @@ mod tests {
                 event.node = Some("n2".into());
             }
         }
-        assert_eq!(Vec::from_iter(lanes(&pair(&events)).into_values()), [0, 1, 0, 1]);
+        assert_eq!(Vec::from_iter(lanes(&pair_events(&events)).into_values()), [0, 1, 0, 1]);
     }
 
     #[test]

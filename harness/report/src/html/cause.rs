@@ -54,7 +54,7 @@ fn course(trace: &Trace) -> Markup {
 
 fn strike(Strike { fault, before, without }: &Strike) -> Markup {
     html! {
-        h3 { (words::moment(fault.time)) ": " (fault.text) }
+        h3 { (words::format_time(fault.time)) ": " (fault.text) }
         @if !fault.stack.is_empty() {
             p { "The stack of that thread, the innermost function first:" }
             ol.frames { @for name in &fault.stack { li { code { (words::shorten(name, NAME_MAX)) } } } }
@@ -78,7 +78,7 @@ fn contrast(contrast: &Contrast) -> Markup {
         section #futures {
             h2 { "What sets the failing futures apart" }
             p {
-                "Until " (words::moment(contrast.moment)) " the violation could be avoided. These are \
+                "Until " (words::format_time(contrast.moment)) " the violation could be avoided. These are \
                  the first functions and log lines after that moment that only one kind of future has."
             }
             @for (heading, rows) in contrast.lists() {
@@ -93,7 +93,7 @@ fn contrast(contrast: &Contrast) -> Markup {
 pub fn events(rows: &[Row]) -> Markup {
     html! {
         table.events { tbody { @for row in rows {
-            tr { td.time { (words::moment(row.time)) } td { "n" (row.node) } td { (text(row)) } }
+            tr { td.time { (words::format_time(row.time)) } td { "n" (row.node) } td { (text(row)) } }
         } } }
     }
 }
@@ -132,7 +132,7 @@ fn panel(panel: &Panel, nodes: u16) -> Markup {
             } }
             tbody { @for row in &panel.rows {
                 tr.struck[row.kind == RowKind::Fault] {
-                    td.time { (words::moment(row.time)) }
+                    td.time { (words::format_time(row.time)) }
                     td.lifelines style=(style) {
                         svg width=(width) height=(HEIGHT) aria-hidden="true" { (symbol(row, middle)) }
                     }

@@ -38,7 +38,7 @@ pub struct CheckPage<'a> {
 /// Renders the page.
 pub fn render_check(page: &CheckPage<'_>, faults: &RecordedFaults) -> String {
     let check = &shown::check(page.check);
-    let notes: Vec<String> = page.notes.iter().map(|note| shown::line(note)).collect();
+    let notes: Vec<String> = page.notes.iter().map(|note| shown::shortened_line(note)).collect();
     let page = &CheckPage { check, notes: &notes, ..*page };
     let title = format!("{}: {}", verdict_word(check.verdict), page.file);
     let checks = std::slice::from_ref(check);
@@ -49,10 +49,10 @@ pub fn render_check(page: &CheckPage<'_>, faults: &RecordedFaults) -> String {
             @if let [first, others @ ..] = violations.as_slice() {
                 section {
                     h2 { (first.heading()) }
-                    (first.story(Size::Wide))
+                    (first.explanation_and_figure(Size::Wide))
                     (first.details())
                     @if let Some(span) = first.span() { (faults.events_around(span)) }
-                    (violation::others(checks, others))
+                    (violation::other_violations_section(checks, others))
                 }
             }
             (faults.section())
@@ -78,11 +78,11 @@ fn hero(page: &CheckPage<'_>) -> Markup {
                 }
             }
             p.summary {
-                (evidence::prose(&words::sentence(&check.summary))) "."
+                (evidence::render_prose(&words::capitalise(&check.summary))) "."
             }
             p { "Asked for: " (page.about) }
             @if let Some(reason) = &check.reason {
-                p { (evidence::prose(&words::sentence(reason))) "." }
+                p { (evidence::render_prose(&words::capitalise(reason))) "." }
             }
         }
     }
@@ -99,7 +99,7 @@ fn facts(page: &CheckPage<'_>) -> Markup {
             dl.facts {
                 div { dt { "Operations" } dd {
                     (words::count(page.operations.len() as u64)) " of "
-                    (words::counted(processes as u64, "process"))
+                    (words::format_count(processes as u64, "process"))
                 } }
                 div { dt { "How they ended" } dd {
                     (words::count(ended(Outcome::Ok))) " acknowledged, "
@@ -113,12 +113,12 @@ fn facts(page: &CheckPage<'_>) -> Markup {
                 }
                 @for measurement in &check.measurements {
                     div {
-                        dt { (words::sentence(&measurement.name)) }
+                        dt { (words::capitalise(&measurement.name)) }
                         dd { (measurement.value) }
                     }
                 }
             }
-            @for note in page.notes { p.note { (words::sentence(note)) "." } }
+            @for note in page.notes { p.note { (words::capitalise(note)) "." } }
         }
     }
 }

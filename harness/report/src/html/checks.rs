@@ -6,7 +6,7 @@ use maud::{Markup, html};
 use workloads::checker::{Check, Verdict};
 
 use crate::exit_code::Exit;
-use crate::html::evidence::prose;
+use crate::html::evidence::render_prose;
 use crate::html::page::verdict_class;
 use crate::numbers::{Recovery, RecoveryOutcome};
 use crate::results::Results;
@@ -59,7 +59,7 @@ pub(super) fn section(results: &Results) -> Markup {
         section #checks {
             h2 { "Checks" }
             // The summary of any other run stands at the top of the page.
-            @if results.exit() == Exit::Valid { p { (prose(&shown::line(&results.summary))) } }
+            @if results.exit() == Exit::Valid { p { (render_prose(&shown::shortened_line(&results.summary))) } }
             @for (group, checks) in &groups {
                 @match group {
                     Group::Workload(name) => h3 { "Workload " (name) },
@@ -79,7 +79,8 @@ pub(super) fn section(results: &Results) -> Markup {
 }
 
 fn row(check: &Check) -> Markup {
-    let sentence = |text: &str| html! { (prose(&words::sentence(&shown::line(text)))) "." };
+    let sentence =
+        |text: &str| html! { (render_prose(&words::capitalise(&shown::shortened_line(text)))) "." };
     html! {
         tr {
             th scope="row" { (check.name) }
@@ -110,7 +111,7 @@ fn recovery_row(recovery: &Recovery) -> Markup {
                 }
             }
             td.reason {
-                (prose(&words::sentence(&recovery.summary))) ". "
+                (render_prose(&words::capitalise(&recovery.summary))) ". "
                 span.muted { "A failed recovery gives exit code 3, and does not change the verdict of the checks." }
             }
         }

@@ -38,7 +38,7 @@ pub(super) fn section(run: &Path, began_at: u64) -> Markup {
         section #commands {
             h2 { "Test commands" }
             @for all in &commands {
-                h3 { (shown::line(&all[0].name)) " " span.muted { (totals(all)) } }
+                h3 { (shown::shortened_line(&all[0].name)) " " span.muted { (totals(all)) } }
                 @for (position, execution) in all.iter().take(EXECUTIONS_MAX).enumerate() {
                     (output(run, execution, began_at, position == 0 && !has_passed(execution)))
                 }
@@ -50,7 +50,7 @@ pub(super) fn section(run: &Path, began_at: u64) -> Markup {
 
 fn totals(all: &[CommandRecord]) -> String {
     let succeeded = all.iter().filter(|execution| execution.status == Some(0)).count();
-    format!("{succeeded} of {} exited with 0", words::counted(all.len() as u64, "execution"))
+    format!("{succeeded} of {} exited with 0", words::format_count(all.len() as u64, "execution"))
 }
 
 /// Empty for a success without output.
@@ -59,7 +59,7 @@ fn output(run: &Path, execution: &CommandRecord, began_at: u64, is_open: bool) -
     let time = execution
         .began_at
         .checked_sub(began_at)
-        .map_or("before the load".to_owned(), |time| format!("at {}", words::moment(time)));
+        .map_or("before the load".to_owned(), |time| format!("at {}", words::format_time(time)));
     let end = execution
         .status
         .map_or("no exit status".to_owned(), |status| format!("exit status {status}"));

@@ -46,7 +46,7 @@ pub(super) fn section(input: &ReportInput<'_>, measurement: &Measurement<'_>) ->
                     @if let Ok(value) = measurement.cost(cost, Period::Load) {
                         @let quiet = measurement.cost(cost, Period::Quiet).ok().filter(|_| has_faults);
                         div {
-                            dt { (words::sentence(&cost.to_string())) }
+                            dt { (words::capitalise(&cost.to_string())) }
                             dd {
                                 (cost.text(value))
                                 @if cost.is_peak() {
@@ -84,7 +84,8 @@ fn chart(
 ) -> Markup {
     let windows = &input.results.fault_windows;
     let end = windows.iter().map(|window| window.end).fold(measurement.metrics.load_end, u64::max);
-    let frame = Frame { left: 66.0, ..Frame::new(size) }.during(input.facts.workload_start, end);
+    let frame =
+        Frame { left: 66.0, ..Frame::new(size) }.with_time_range(input.facts.workload_start, end);
     let faults = FaultLanes::new(&frame, windows);
     let place = |row: usize| {
         frame.panel(faults.height() + HEADING + (HEADING + HEIGHT) * row as f64, HEIGHT)
@@ -116,8 +117,8 @@ fn panel(frame: &Frame, cost: Cost, nodes: &BTreeSet<NodeId>, samples: &[Sample]
             .collect()
     };
     html! {
-        (frame.level(0.0, "0"))
-        (frame.level(1.0, &label))
+        (frame.grid_line(0.0, "0"))
+        (frame.grid_line(1.0, &label))
         @for (&node, points) in nodes.iter().zip(&lines) { (line(node, &text(points))) }
     }
 }

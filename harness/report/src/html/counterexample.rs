@@ -16,7 +16,7 @@ pub(super) fn table(counterexample: &Counterexample) -> Markup {
     html! {
         (operation_table(operations, Some(&|position| place(counterexample, position))))
         p.note {
-            "These " (words::counted(operations.len() as u64, "operation"))
+            "These " (words::format_count(operations.len() as u64, "operation"))
             " cannot be put in any order that explains their results. Without any one of them, \
             and the reads of its value, the others can. This is a minimal example; the history \
             may have more violations."

@@ -25,7 +25,7 @@ pub(crate) fn section(input: &ReportInput<'_>) -> Markup {
                 }
                 td data-label="Node" { (loss.node) }
                 td data-label="Lost" {
-                    @for line in loss.lines() { div { (shown::line(&line)) } }
+                    @for line in loss.lines() { div { (shown::shortened_line(&line)) } }
                 }
                 td data-label="Only with posix" { (loss.beyond_ext4.join("; ")) }
             }

@@ -108,8 +108,8 @@ fn histograms(all: &[Distribution<'_>], scale: LatencyScale, size: Size, height:
     let labels_max = if size == Size::Narrow { 5 } else { 9 };
     let body = html! {
         @for (share, label) in scale.ticks().step_by(scale.decades().div_ceil(labels_max)) {
-            path.grid d={ "M" (px(frame.across(share))) " 0V" (px(height)) } {}
-            (frame.tick(frame.across(share), &label))
+            path.grid d={ "M" (px(frame.x_at_fraction(share))) " 0V" (px(height)) } {}
+            (frame.tick(frame.x_at_fraction(share), &label))
         }
         text.unserved x=(px(frame.width)) y=(px(height + 18.0)) text-anchor="end" { "not served" }
         @for (position, distribution) in all.iter().enumerate() {
@@ -122,7 +122,7 @@ fn histograms(all: &[Distribution<'_>], scale: LatencyScale, size: Size, height:
 fn histogram(frame: &Frame, distribution: &Distribution<'_>, scale: LatencyScale) -> Markup {
     let Distribution { row, served, class, .. } = distribution;
     let bins = scale.decades() * BINS_PER_DECADE;
-    let bin_of = |latency: u64| ((scale.share(latency) * bins as f64) as usize).min(bins - 1);
+    let bin_of = |latency: u64| ((scale.position_of(latency) * bins as f64) as usize).min(bins - 1);
     let below = |bin: usize| served.partition_point(|latency| bin_of(*latency) < bin) as u64;
     let counts = Vec::from_iter((0..bins).map(|bin| below(bin + 1) - below(bin)));
     let unserved = row.due - row.served;
@@ -134,7 +134,7 @@ fn histogram(frame: &Frame, distribution: &Distribution<'_>, scale: LatencyScale
         html! {
             @if count > 0 {
                 rect x=(px(x)) y=(px(top)) width=(px(width)) height=(px(frame.bottom - top)) {
-                    title { (words::counted(count, "operation")) }
+                    title { (words::format_count(count, "operation")) }
                 }
             }
         }
@@ -142,14 +142,14 @@ fn histogram(frame: &Frame, distribution: &Distribution<'_>, scale: LatencyScale
     html! {
         (frame.heading(&row.scope.phase.label()))
         g class={ "bins " (class) } {
-            @for (bin, count) in counts.iter().enumerate() { (bar(frame.across(bin as f64 / bins as f64), *count)) }
+            @for (bin, count) in counts.iter().enumerate() { (bar(frame.x_at_fraction(bin as f64 / bins as f64), *count)) }
         }
         @if unserved > 0 {
             @let length = (METER * unserved as f64 / row.due as f64).max(2.0);
             g.unserved { rect x=(px(frame.width - METER)) y=(px(frame.bottom - 7.0)) width=(px(length)) height="7" {} }
         }
         text.unserved[unserved > 0] x=(px(frame.width)) y=(px(frame.bottom - 11.0)) text-anchor="end" {
-            (words::share(unserved, row.due))
+            (words::format_percent(unserved, row.due))
         }
         path.axis d={ "M" (px(frame.left)) " " (px(frame.bottom)) "H" (px(frame.right)) "m20 0H" (px(frame.width)) } {}
     }
@@ -159,7 +159,7 @@ fn curves(all: &[Distribution<'_>], scale: LatencyScale, size: Size, height: f64
     let frame = Frame::new(size).panel(BAND + 10.0, height - BAND - 10.0);
     let frame = Frame { right: frame.width - 24.0, ..frame };
     let nines = all.iter().map(Distribution::nines).fold(1, u32::max);
-    let x = |nine: f64| frame.across(nine / f64::from(nines));
+    let x = |nine: f64| frame.x_at_fraction(nine / f64::from(nines));
     // Each curve has a level of its own in the band, so that it covers no other curve.
     let path = |distribution: &Distribution<'_>, position: usize| {
         let in_band = BAND * (position + 1) as f64 / (all.len() + 1) as f64;
@@ -169,7 +169,7 @@ fn curves(all: &[Distribution<'_>], scale: LatencyScale, size: Size, height: f64
             let due = distribution.row.due;
             let rank = (due - (due as f64 / 10f64.powf(nine)) as u64).max(1);
             let latency = distribution.served.get(rank as usize - 1);
-            let y = latency.map_or(in_band, |latency| frame.y(scale.share(*latency)));
+            let y = latency.map_or(in_band, |latency| frame.y(scale.position_of(*latency)));
             let _ = write!(path, " {} {}", px(x(nine)), px(y));
         }
         path
@@ -179,7 +179,7 @@ fn curves(all: &[Distribution<'_>], scale: LatencyScale, size: Size, height: f64
         @for (word, y) in [("not", 11), ("served", 23)] {
             text.unserved x=(px(frame.left - 8.0)) y=(y) text-anchor="end" { (word) }
         }
-        (scale.levels(&frame))
+        (scale.vertical_axis(&frame))
         (frame.tick(x(std::f64::consts::LOG10_2), "p50"))
         @for nine in 1..=nines { (frame.tick(x(nine.into()), NINES[nine as usize])) }
         @for (position, distribution) in all.iter().enumerate().filter(|(_, it)| it.has_curve()) {

@@ -9,7 +9,7 @@ use crate::words;
 const CHARACTERS_MAX: usize = 2_000;
 
 /// Renders a sentence in which backticks mark code.
-pub(crate) fn prose(text: &str) -> Markup {
+pub(crate) fn render_prose(text: &str) -> Markup {
     html! {
         @for (position, part) in text.split('`').enumerate() {
             @if position % 2 == 1 { code { (part) } } @else { (part) }

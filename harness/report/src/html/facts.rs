@@ -24,7 +24,7 @@ pub(crate) fn key_facts(input: &ReportInput<'_>) -> Markup {
             dl.facts {
                 (fact("Workload", html! { (run.workload) }))
                 (fact("Faults", html! { @if run.faults.is_empty() { "none" } @else { (run.faults.join(", ")) } }))
-                (fact("System", html! { (run.system_with_version()) ", " (words::counted(u64::from(run.nodes), "node")) }))
+                (fact("System", html! { (run.system_with_version()) ", " (words::format_count(u64::from(run.nodes), "node")) }))
                 @let settings = run.unusual_settings();
                 @if !settings.is_empty() {
                     (fact("Settings", html! { @for setting in &settings { code { (setting) } " " } }))
@@ -33,7 +33,7 @@ pub(crate) fn key_facts(input: &ReportInput<'_>) -> Markup {
                     (fact("Setup", html! { code { (setup) } }))
                 }
                 (fact("Duration", html! { (duration) }))
-                @if let Some(services) = run.services() {
+                @if let Some(services) = run.services_text() {
                     div.broad { dt { "Services" } dd { (services) } }
                 }
                 (fact("Seed", html! { code { (run.seed) } }))
@@ -50,7 +50,7 @@ pub(crate) fn key_facts(input: &ReportInput<'_>) -> Markup {
                     dd {
                         (run.platform)
                         @if !run.platform_notes.is_empty() {
-                            ul.notes { @for note in &run.platform_notes { li { (evidence::prose(note)) } } }
+                            ul.notes { @for note in &run.platform_notes { li { (evidence::render_prose(note)) } } }
                         }
                     }
                 }
@@ -99,7 +99,7 @@ fn fact(name: &str, value: Markup) -> Markup {
     html! { div { dt { (name) } dd { (value) } } }
 }
 
-pub(crate) fn files(input: &ReportInput<'_>) -> Markup {
+pub(crate) fn files_section(input: &ReportInput<'_>) -> Markup {
     const BESIDE: [(&str, &str); 8] = [
         ("run.json", "options, settings and machine of the run"),
         ("results.json", "verdicts, counts, histograms"),

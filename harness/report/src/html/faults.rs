@@ -47,7 +47,7 @@ pub(super) fn section(input: &ReportInput<'_>, metrics: &Metrics) -> Markup {
     html! {
         section #faults {
             h2 { "Faults" }
-            @if let Some(asked) = metrics.asked { p #asked { (words::sentence(&asked.to_string())) "." } }
+            @if let Some(asked) = metrics.asked { p #asked { (words::capitalise(&asked.to_string())) "." } }
             (fold::table("stack faults", "faults", head, rows))
             p.note {
                 "Failover is the longest time in which no write succeeded on the healthy majority. Recovery \
@@ -73,7 +73,7 @@ fn description(record: &FaultRecord) -> Markup {
             @if !targets.is_empty() { "Targets: " (targets.join(", ")) ". " }
             "Evidence: " (evidence::evidence(&record.evidence))
         }
-        @if let Some(reason) = &record.reason { span.muted.below { (words::sentence(reason)) "." } }
+        @if let Some(reason) = &record.reason { span.muted.below { (words::capitalise(reason)) "." } }
     }
 }
 
@@ -108,7 +108,7 @@ fn leader(fault: &FaultMetrics) -> Markup {
     }
 }
 
-pub(super) fn episodes(measurement: &Measurement<'_>) -> Markup {
+pub(super) fn episodes_section(measurement: &Measurement<'_>) -> Markup {
     let starts = &measurement.load.episodes;
     if starts.is_empty() {
         return html! {};
@@ -156,15 +156,15 @@ pub(super) fn coverage(input: &ReportInput<'_>) -> Markup {
     }
     let never: Vec<String> = cells
         .iter()
-        .filter(|cell| !cell.happened())
-        .map(|cell| format!("{} x {} {}", cell.fault, cell.f, cell.place.words()))
+        .filter(|cell| !cell.has_operations())
+        .map(|cell| format!("{} x {} {}", cell.fault, cell.f, cell.place.display_text()))
         .collect();
     html! {
         section #coverage {
             h2 { "Coverage" }
             p {
                 (words::count((cells.len() - never.len()) as u64)) " of "
-                (words::counted(cells.len() as u64, "combination"))
+                (words::format_count(cells.len() as u64, "combination"))
                 " of fault, operation and place occurred. The place is the role of the node that \
                 the operation was sent to, at the time when the fault began. Here an operation \
                 starts when it is sent."
@@ -187,7 +187,7 @@ pub(super) fn coverage(input: &ReportInput<'_>) -> Markup {
                             tr {
                                 th scope="row" { (cell.fault) }
                                 td.word { (cell.f) }
-                                td.word { (cell.place.words()) }
+                                td.word { (cell.place.display_text()) }
                                 td { (words::count(cell.in_flight)) }
                                 td { (words::count(cell.started)) }
                                 td { (words::count(cell.ok)) }

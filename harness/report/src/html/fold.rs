@@ -28,7 +28,7 @@ pub(super) fn table(
                 }
             }
             @if !rest.is_empty() {
-                label { input type="checkbox"; " Show all " (words::counted(rows.len() as u64, "row")) }
+                label { input type="checkbox"; " Show all " (words::format_count(rows.len() as u64, "row")) }
             }
         }
     }

@@ -74,8 +74,8 @@ pub(crate) fn drawing(size: Size, lanes: &Lanes<'_>) -> Markup {
 }
 
 /// Number of decimals of seconds that distinguishes the times of the operations: 3, 6 or 9.
-pub(crate) fn decimals(operations: &[CounterexampleOperation]) -> usize {
-    moments::digits(operations.iter().flat_map(CounterexampleOperation::times))
+pub(crate) fn decimals_needed(operations: &[CounterexampleOperation]) -> usize {
+    moments::decimals_needed(operations.iter().flat_map(CounterexampleOperation::times))
 }
 
 /// Maps times to the page: monotone, and stretched so that different times stay apart and labels
@@ -206,7 +206,7 @@ fn draw(lanes: &Lanes<'_>, measures: &Measures) -> Markup {
                     title { (fault_title(window)) }
                     rect.shade x=(px(left)) y=(px(lanes_top - 4.0)) width=(px(right - left)) height=(px(bottom - lanes_top + 4.0)) {}
                     rect.bar x=(px(left)) y=(px(placed.y())) width=(px(right - left)) height=(px(STRIP_BAR)) rx="3" {}
-                    @if let Some(label) = labels.fitting(window, right - left) {
+                    @if let Some(label) = labels.label_if_fits(window, right - left) {
                         text x=(px(left.midpoint(right))) y=(px(placed.y() + 11.5)) text-anchor="middle" { (label) }
                     }
                 }
@@ -252,8 +252,8 @@ fn draw(lanes: &Lanes<'_>, measures: &Measures) -> Markup {
             }
             (numbers(operations, order, &ends, &|operation| top(operation) + bar_top))
             line.axis x1=(measures.left) x2=(px(time.width)) y1=(px(bottom)) y2=(px(bottom)) {}
-            text x=(measures.left + 10.0) y=(px(bottom + 17.0)) { (moments::text(from, decimals(operations))) }
-            text x=(px(time.x(to))) y=(px(bottom + 17.0)) text-anchor="middle" { (moments::text(to, decimals(operations))) }
+            text x=(measures.left + 10.0) y=(px(bottom + 17.0)) { (moments::text(from, decimals_needed(operations))) }
+            text x=(px(time.x(to))) y=(px(bottom + 17.0)) text-anchor="middle" { (moments::text(to, decimals_needed(operations))) }
         }
     }
 }

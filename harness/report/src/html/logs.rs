@@ -42,7 +42,7 @@ fn log_lines(input: &ReportInput<'_>, from: u64, to: u64) -> Markup {
     html! {
         figure {
             figcaption { "Lines of each node's log over time" }
-            @for size in Size::BOTH { (drawing(input, Frame::new(size).during(from, to), &nodes)) }
+            @for size in Size::BOTH { (drawing(input, Frame::new(size).with_time_range(from, to), &nodes)) }
             p.legend {
                 span.key.log-info { "Info (line)" } span.key.log-warn { "Warn (triangle)" }
                 span.key.log-error { "Error (cross)" }
@@ -56,7 +56,7 @@ fn log_lines(input: &ReportInput<'_>, from: u64, to: u64) -> Markup {
                     tbody {
                         @for line in shown {
                             tr class=(class(line.level)) {
-                                td.time { a href="#logs" data-at=(line.time / 1000) { (words::moment(line.time)) } }
+                                td.time { a href="#logs" data-at=(line.time / 1000) { (words::format_time(line.time)) } }
                                 td { (line.node) }
                                 td { code { (line.text) } }
                             }
@@ -91,7 +91,7 @@ fn drawing(input: &ReportInput<'_>, frame: Frame, nodes: &[&str]) -> Markup {
                 @let x = frame.x(line.time);
                 @if taken.insert((lane, line.level, (x / SPOT) as u32)) {
                     path class=(class(line.level)) d=(mark(line.level, x, y)) {
-                        title { (line.node) ", " (words::moment(line.time)) ": " (line.text) }
+                        title { (line.node) ", " (words::format_time(line.time)) ": " (line.text) }
                     }
                 }
             }

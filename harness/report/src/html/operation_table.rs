@@ -15,7 +15,7 @@ pub(super) fn operation_table(
     operations: &[CounterexampleOperation],
     place: Option<Place<'_>>,
 ) -> Markup {
-    let decimals = lanes::decimals(operations);
+    let decimals = lanes::decimals_needed(operations);
     let moment = |time| moments::text(time, decimals);
     html! {
         table.stack {
@@ -32,7 +32,7 @@ pub(super) fn operation_table(
                         td data-label="Process" { (operation.process) }
                         td data-label="Node" { (operation.node.as_deref().unwrap_or("–")) }
                         td.time data-label="Invoked" { (moment(operation.invoke_time)) }
-                        td.time data-label="Completed" { (crate::terminal::end_of(operation)) }
+                        td.time data-label="Completed" { (crate::terminal::describe_end(operation)) }
                         @if let Some(place) = place { td data-label="Order" { (place(position)) } }
                     }
                 }

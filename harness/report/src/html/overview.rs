@@ -6,7 +6,7 @@ use std::ops::Range;
 use maud::{Markup, html};
 
 use crate::html::fault_lanes::FaultLanes;
-use crate::html::plot::{Frame, LatencyScale, Size, nice_step, number, px};
+use crate::html::plot::{Frame, LatencyScale, Size, format_number, nice_step, px};
 use crate::html::scatter::{self, Series};
 use crate::html::{ReportInput, roles};
 use crate::metrics::{
@@ -70,13 +70,13 @@ impl Chart<'_> {
         let later = results.fault_windows.iter().map(|window| window.end);
         let later = later.chain(self.violation.as_ref().map(|span| span.end));
         let end = later.fold(self.measurement.metrics.load_end, u64::max);
-        let frame = Frame::new(size).during(facts.workload_start, end);
+        let frame = Frame::new(size).with_time_range(facts.workload_start, end);
         let faults = FaultLanes::new(&frame, &results.fault_windows);
         let height = if size == Size::Wide { 190.0 } else { 160.0 };
         let latency = frame.panel(faults.height() + HEADING - 6.0, height);
         let load = frame.panel(latency.bottom + HEADING, LOAD_HEIGHT);
         let lane = frame.panel(load.bottom + 6.0, roles::LANE);
-        let leaders = roles::leaders(&lane, &facts.roles);
+        let leaders = roles::leader_lane(&lane, &facts.roles);
         let last = if leaders.is_some() { &lane } else { &load };
         let body = html! {
             (faults.draw(last))
@@ -122,7 +122,7 @@ impl Chart<'_> {
             path
         };
         html! {
-            (frame.level(0.0, "0")) (frame.level(1.0, &number(top)))
+            (frame.grid_line(0.0, "0")) (frame.grid_line(1.0, &format_number(top)))
             @for (layer, class) in LAYERS.iter().enumerate() {
                 path class={ "load " (class) } d=(path(layer)) {}
             }
@@ -163,7 +163,7 @@ pub(super) fn main_metrics(metrics: &Metrics) -> Markup {
             @for row in [Operations::Reads, Operations::Writes].into_iter().filter_map(of_class) {
                 div {
                     dt { "Successful " (row.scope.operations) }
-                    dd { (words::share(row.served, row.due)) small { "of " (words::count(row.due)) " " (counted_as(metrics)) } }
+                    dd { (words::format_percent(row.served, row.due)) small { "of " (words::count(row.due)) " " (counted_as(metrics)) } }
                 }
             }
             @for percentile in [Percentile::P50, Percentile::P99] {
@@ -176,7 +176,7 @@ pub(super) fn main_metrics(metrics: &Metrics) -> Markup {
             }
             div {
                 dt { "Failed or timed out" }
-                dd { (words::share(whole.due - whole.served, whole.due)) small { "of all operations" } }
+                dd { (words::format_percent(whole.due - whole.served, whole.due)) small { "of all operations" } }
             }
             (longest("Longest write outage", metrics, metrics.write_outage, |fault| fault.write_outage))
             (longest("Longest failover", metrics, metrics.longest_failover(), |fault| fault.failover))
@@ -185,7 +185,7 @@ pub(super) fn main_metrics(metrics: &Metrics) -> Markup {
         p.note {
             @if let Some(majority) = metrics.at_majority(Operations::All) {
                 "A node that a fault has cut off cannot answer its clients. Of the operations that were \
-                sent to a healthy majority, " strong { (words::share(majority.served, majority.due)) } " succeeded. "
+                sent to a healthy majority, " strong { (words::format_percent(majority.served, majority.due)) } " succeeded. "
             }
             "The chart shows each operation at its scheduled time. For an operation that failed or timed \
             out, × and + show how long the client waited."
@@ -206,7 +206,7 @@ fn longest(
             div { dt { (name) } dd {
                 @if outage.is_lower_bound() { span.bound { "at least " } }
                 (words::duration(outage.time)) small {
-                    @if let Some(fault) = fault { (super::faults::link(fault)) } @else { "from " (words::moment(outage.start)) }
+                    @if let Some(fault) = fault { (super::faults::link(fault)) } @else { "from " (words::format_time(outage.start)) }
                 }
             } }
         }

@@ -60,16 +60,16 @@ pub(crate) fn render_with(
         part("commands", "Test commands", commands.unwrap_or_default()),
         part("faults", "Faults", faults::section(input, metrics)),
         part("disks", "Power losses", disks::section(input)),
-        part("latency", "Latency and availability", service::latency(input, measurement)),
+        part("latency", "Latency and availability", service::latency_section(input, measurement)),
         part("costs", "Costs", super::costs::section(input, measurement)),
-        part("errors", "Errors", service::errors(metrics)),
-        part("episodes", "Episodes", faults::episodes(measurement)),
+        part("errors", "Errors", service::errors_section(metrics)),
+        part("episodes", "Episodes", faults::episodes_section(measurement)),
         part("checks", "Checks", checks::section(results)),
         part("coverage", "Coverage", faults::coverage(input)),
         part("all-operations", "History", all_operations::section(input, marked)),
         part("logs", "Nodes", logs::section(input)),
         part("facts", "The run", facts::key_facts(input)),
-        part("files", "Files", facts::files(input)),
+        part("files", "Files", facts::files_section(input)),
     ];
     parts.retain(|part| !part.body.0.is_empty());
     let can_be_traced = trace.is_none() && !invalid.is_empty() && run.world == "sealed";
@@ -103,12 +103,12 @@ fn first_screen(
         section #overview {
             @if let [first, others @ ..] = violations {
                 div.columns {
-                    div { h2 { (first.heading()) } (first.story(Size::Half)) }
+                    div { h2 { (first.heading()) } (first.explanation_and_figure(Size::Half)) }
                     div { (overview::chart(input, measurement, first.span(), Size::Half)) (main_metrics) }
                 }
                 (summary(input))
                 (first.details())
-                (violation::others(invalid, others))
+                (violation::other_violations_section(invalid, others))
             } @else {
                 (overview::chart(input, measurement, None, Size::Wide))
                 (main_metrics)
@@ -127,7 +127,7 @@ fn traced_cause(trace: &Trace) -> Markup {
 }
 
 fn summary(input: &ReportInput<'_>) -> Markup {
-    html! { p.summary { (evidence::prose(&shown::line(&input.results.summary))) } }
+    html! { p.summary { (evidence::render_prose(&shown::shortened_line(&input.results.summary))) } }
 }
 
 /// The caveats that a reader must know before trusting the metrics.
@@ -137,7 +137,7 @@ fn caveats(input: &ReportInput<'_>, notes: &[String]) -> Markup {
     html! {
         @if is_slowed || !notes.is_empty() {
             ul.caveats {
-                @for note in notes { li { (evidence::prose(&words::sentence(&shown::line(note)))) "." } }
+                @for note in notes { li { (evidence::render_prose(&words::capitalise(&shown::shortened_line(note)))) "." } }
                 @if is_slowed {
                     li { "This build of Breakwater is unoptimised, which adds to every latency. Build with " code { "--release" } " to measure speed." }
                 }
@@ -156,11 +156,11 @@ fn hero(input: &ReportInput<'_>, metrics: &Metrics, is_explained: bool) -> Marku
                 (verdict_mark(tone))
                 h1 {
                     (headline(results))
-                    span.what { (evidence::prose(&shown::line(&conclusion::sentence(results, metrics)))) }
+                    span.what { (evidence::render_prose(&shown::shortened_line(&conclusion::sentence(results, metrics)))) }
                 }
             }
             p.badges {
-                span.badge { (run.system_with_version()) ", " (words::counted(run.nodes, "node")) ", workload " (run.workload) }
+                span.badge { (run.system_with_version()) ", " (words::format_count(run.nodes, "node")) ", workload " (run.workload) }
                 (checks::badges(results))
                 @match results.recovery.outcome {
                     RecoveryOutcome::Recovered => span.badge.good { "✓ recovered" },

@@ -64,7 +64,7 @@ impl Frame {
     }
 
     /// This frame with a time axis from `from` to `to`.
-    pub(crate) fn during(self, from: u64, to: u64) -> Frame {
+    pub(crate) fn with_time_range(self, from: u64, to: u64) -> Frame {
         Frame { from, to: to.max(from + 1), ..self }
     }
 
@@ -87,11 +87,11 @@ impl Frame {
 
     pub(crate) fn x(&self, time: u64) -> f64 {
         let time = time.clamp(self.from, self.to);
-        self.across((time - self.from) as f64 / (self.to - self.from) as f64)
+        self.x_at_fraction((time - self.from) as f64 / (self.to - self.from) as f64)
     }
 
     /// Horizontal position: 0 is the left edge of the plot, 1 the right edge.
-    pub(crate) fn across(&self, share: f64) -> f64 {
+    pub(crate) fn x_at_fraction(&self, share: f64) -> f64 {
         self.left + share * (self.right - self.left)
     }
 
@@ -110,7 +110,7 @@ impl Frame {
             line.axis x1=(px(self.left)) x2=(px(self.right)) y1=(px(self.bottom)) y2=(px(self.bottom)) {}
             @for tick in first..=last {
                 @let seconds = tick as f64 * step;
-                (self.tick(self.x((seconds * 1e9) as u64), &format!("{} s", number(seconds))))
+                (self.tick(self.x((seconds * 1e9) as u64), &format!("{} s", format_number(seconds))))
             }
         }
     }
@@ -125,7 +125,7 @@ impl Frame {
     }
 
     /// A horizontal line with its label on the left.
-    pub(crate) fn level(&self, share: f64, label: &str) -> Markup {
+    pub(crate) fn grid_line(&self, share: f64, label: &str) -> Markup {
         let y = self.y(share);
         html! {
             line.grid x1=(px(self.left)) x2=(px(self.right)) y1=(px(y)) y2=(px(y)) {}
@@ -153,19 +153,19 @@ impl LatencyScale {
     }
 
     /// The position of a latency, from 0 to 1.
-    pub(crate) fn share(self, latency: u64) -> f64 {
+    pub(crate) fn position_of(self, latency: u64) -> f64 {
         ((latency as f64).log10() - f64::from(self.low)).max(0.0) / self.decades() as f64
     }
 
     /// The position and the label of each power of ten.
     pub(crate) fn ticks(self) -> impl Iterator<Item = (f64, String)> {
         let latencies = (self.low..=self.high).map(|power| 10u64.saturating_pow(power));
-        latencies.map(move |latency| (self.share(latency), words::duration(latency)))
+        latencies.map(move |latency| (self.position_of(latency), words::duration(latency)))
     }
 
     /// The scale as the vertical axis of a panel.
-    pub(crate) fn levels(self, frame: &Frame) -> Markup {
-        html! { @for (share, label) in self.ticks() { (frame.level(share, &label)) } }
+    pub(crate) fn vertical_axis(self, frame: &Frame) -> Markup {
+        html! { @for (share, label) in self.ticks() { (frame.grid_line(share, &label)) } }
     }
 }
 
@@ -179,8 +179,8 @@ pub(crate) fn fault_title(window: &FaultWindow) -> String {
         "Fault {}: {}, {} to {}{doubt}",
         window.index,
         window.description,
-        words::moment(window.start),
-        words::moment(window.end)
+        words::format_time(window.start),
+        words::format_time(window.end)
     )
 }
 
@@ -202,14 +202,14 @@ impl Labels {
     /// Full labels, unless a bar has room only for its number. `width` is that of a fault's bar.
     pub(crate) fn of(strip: &FaultStrip, width: impl Fn(&FaultWindow) -> f64) -> Labels {
         let is_tight = |Placed { window, .. }: &Placed| {
-            let fits = |labels: Labels| labels.fitting(window, width(window)).is_some();
+            let fits = |labels: Labels| labels.label_if_fits(window, width(window)).is_some();
             fits(Labels::Numbers) && !fits(Labels::Full)
         };
         if strip.placed.iter().any(is_tight) { Labels::Numbers } else { Labels::Full }
     }
 
     /// The label of a fault, if its bar has room for it.
-    pub(crate) fn fitting(self, window: &FaultWindow, width: f64) -> Option<String> {
+    pub(crate) fn label_if_fits(self, window: &FaultWindow, width: f64) -> Option<String> {
         let label = match self {
             Labels::Full => fault_label(window),
             Labels::Numbers => format!("#{}", window.index),
@@ -311,7 +311,7 @@ pub(crate) fn nice_step(length: f64, ticks: usize) -> f64 {
 }
 
 /// Formats a number without trailing zeros.
-pub(crate) fn number(value: f64) -> String {
+pub(crate) fn format_number(value: f64) -> String {
     if value >= 1000.0 {
         return words::count(value.round() as u64);
     }
@@ -355,7 +355,8 @@ mod tests {
         let labels = |widths: [u64; 3]| {
             let windows = [0, 1, 2].map(|index| window(index, 0, widths[index as usize]));
             let labels = Labels::of(&FaultStrip::new(&windows), |window| window.end as f64);
-            windows.map(|window| labels.fitting(&window, window.end as f64).unwrap_or_default())
+            windows
+                .map(|window| labels.label_if_fits(&window, window.end as f64).unwrap_or_default())
         };
         assert_eq!(labels([100, 50, 8]), ["kill 0", "kill 1", ""]);
         assert_eq!(labels([100, 34, 20]), ["#0", "#1", "#2"]);

@@ -59,8 +59,8 @@ fn window_table(windows: &[FaultWindow]) -> Markup {
         html! {
             tr id={ "fault-" (window.index) } {
                 th scope="row" { (window.index) }
-                td.reason { (shown::line(&window.description)) }
-                td.time { (words::moment(window.start)) " to " (words::moment(window.end)) }
+                td.reason { (shown::shortened_line(&window.description)) }
+                td.time { (words::format_time(window.start)) " to " (words::format_time(window.end)) }
             }
         }
     });
@@ -70,17 +70,17 @@ fn window_table(windows: &[FaultWindow]) -> Markup {
 fn event_table(events: &[Event]) -> Markup {
     let rows = events.iter().take(ROWS_MAX).map(|event| html! {
         tr {
-            td { (words::moment(event.time)) }
+            td { (words::format_time(event.time)) }
             td {
-                (shown::line(&event.f))
-                @if event.value != Value::Null { " " code { (shown::line(&event.value.to_string())) } }
+                (shown::shortened_line(&event.f))
+                @if event.value != Value::Null { " " code { (shown::shortened_line(&event.value.to_string())) } }
             }
         }
     });
     html! {
         (fold::table("events", "events of the nemesis", html! { tr { th { "Time" } th { "Event" } } }, rows))
         @if events.len() > ROWS_MAX {
-            p.note { "These are the first of " (words::counted(events.len() as u64, "event")) "." }
+            p.note { "These are the first of " (words::format_count(events.len() as u64, "event")) "." }
         }
     }
 }

@@ -26,7 +26,7 @@ struct RolePeriod<'a> {
 }
 
 /// The lane with the leader; none if no node ever was the only leader.
-pub(super) fn leaders(frame: &Frame, samples: &[RoleSample]) -> Option<Markup> {
+pub(super) fn leader_lane(frame: &Frame, samples: &[RoleSample]) -> Option<Markup> {
     let continues = |before: &RoleSample, next: &RoleSample| {
         leader_of(before) == leader_of(next) && next.time <= before.time + GAP_MAX
     };
@@ -40,7 +40,7 @@ pub(super) fn leaders(frame: &Frame, samples: &[RoleSample]) -> Option<Markup> {
         let width = (frame.x(to) - x - 1.0).max(0.5);
         bars.push(html! {
             g.stay.leader {
-                title { (node) " led from " (words::moment(from)) " to " (words::moment(to)) }
+                title { (node) " led from " (words::format_time(from)) " to " (words::format_time(to)) }
                 rect x=(px(x)) y=(px(frame.top + 1.0)) width=(px(width)) height=(LANE - 4.0) rx="2" {}
                 @if width > node.to_string().len() as f64 * CHARACTER + 6.0 {
                     text x=(px(x + 3.0)) y=(px(frame.top + 13.0)) { (node) }
@@ -82,7 +82,7 @@ fn drawing(
     to: u64,
 ) -> Markup {
     let samples = &input.facts.roles;
-    let frame = Frame::new(size).during(from, to);
+    let frame = Frame::new(size).with_time_range(from, to);
     let faults = FaultLanes::new(&frame, &input.results.fault_windows);
     let frame = frame.panel(faults.height(), LANE * nodes.len() as f64);
     // In a long run, short periods of one role that fall on the same spot share a bar.
@@ -123,7 +123,7 @@ fn bar(frame: &Frame, stay: &RolePeriod<'_>, role: &NodeRole, node: NodeId, y: f
         g class={ "stay " (class) } {
             @if width > SPOT { title {
                 (node) ": " (role.role) " in term " (role.term) ", "
-                (words::moment(stay.from)) " to " (words::moment(stay.to))
+                (words::format_time(stay.from)) " to " (words::format_time(stay.to))
                 @if let Some(committed) = role.committed { ", committed up to " (words::count(committed)) }
             } }
             rect x=(px(x)) y=(px(y + inset)) width=(px(width)) height=(px(LANE - 2.0 * inset)) rx="2" {}

@@ -123,11 +123,11 @@ pub(super) fn draw(
     for operation in operations {
         if let Some(series) = Series::of(operation) {
             all[series as usize]
-                .take(frame.x(operation.due), frame.y(scale.share(operation.waited)));
+                .take(frame.x(operation.due), frame.y(scale.position_of(operation.waited)));
         }
     }
     html! {
-        (scale.levels(frame))
+        (scale.vertical_axis(frame))
         @for spots in &all { path class={ "marks " (spots.series.class()) } d=(spots.path()) {} }
     }
 }

@@ -12,7 +12,7 @@ use crate::{shown, words};
 /// The percentiles that are also shown for the served operations alone.
 const OF_SERVED: [Percentile; 3] = [Percentile::P50, Percentile::P99, Percentile::MAX];
 
-pub(super) fn latency(input: &ReportInput<'_>, measurement: &Measurement<'_>) -> Markup {
+pub(super) fn latency_section(input: &ReportInput<'_>, measurement: &Measurement<'_>) -> Markup {
     let metrics = &measurement.metrics;
     if metrics.rows.is_empty() {
         return html! {};
@@ -43,7 +43,7 @@ pub(super) fn latency(input: &ReportInput<'_>, measurement: &Measurement<'_>) ->
                 A dash means too few operations: p99 needs " (Percentile::P99.samples_min()) "."
                 @if let Some(outage) = metrics.write_outage {
                     " The longest time without a successful write was " strong { (outage) } ", from "
-                    (words::moment(outage.start)) "."
+                    (words::format_time(outage.start)) "."
                 }
             }
             h3 { "By operation" }
@@ -94,10 +94,10 @@ fn table(metrics: &Metrics, heading: &str, rows: &[&Row]) -> Markup {
             tr {
                 th scope="row" { (name(&row.scope)) }
                 td { (words::count(row.due)) }
-                td.first { (words::share(row.served, row.due)) }
+                td.first { (words::format_percent(row.served, row.due)) }
                 @for class in classes {
                     @match metrics.row(&Scope { operations: class.clone(), ..row.scope.clone() }) {
-                        Some(part) => td { (words::share(part.served, part.due)) },
+                        Some(part) => td { (words::format_percent(part.served, part.due)) },
                         None => td.muted { "–" },
                     }
                 }
@@ -134,14 +134,14 @@ fn cells(values: &Percentiles, percentiles: &[Percentile]) -> Markup {
     }
 }
 
-pub(super) fn errors(metrics: &Metrics) -> Markup {
+pub(super) fn errors_section(metrics: &Metrics) -> Markup {
     let Some(whole) = metrics.row(&Scope::default()).filter(|_| !metrics.errors.is_empty()) else {
         return html! {};
     };
     let head = html! { tr { th { "Reason" } th { "Outcome" } th { "Operations" } } };
     let rows = metrics.errors.iter().map(|error| html! {
         tr {
-            td.reason { (shown::line(&error.reason)) }
+            td.reason { (shown::shortened_line(&error.reason)) }
             td.time.unserved[!error.outcome.is_served()] data-label="Outcome" {
                 @match error.outcome {
                     Outcome::Ok | Outcome::Refused => "served: correct “no”",
@@ -151,7 +151,7 @@ pub(super) fn errors(metrics: &Metrics) -> Markup {
                 }
             }
             td.time data-label="Operations" {
-                (words::count(error.count)) " " span.muted { "(" (words::share(error.count, whole.due)) " of all)" }
+                (words::count(error.count)) " " span.muted { "(" (words::format_percent(error.count, whole.due)) " of all)" }
             }
         }
     });

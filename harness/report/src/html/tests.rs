@@ -40,7 +40,7 @@ fn invalid() -> String {
     run.workload = SCRIPT_IN_A_VALUE.to_owned();
     run.command = format!("harness '{SCRIPT_IN_A_VALUE}'");
     run.host = json!({SCRIPT_IN_A_VALUE: SCRIPT_IN_A_VALUE});
-    let mut events = fixtures::steady();
+    let mut events = fixtures::steady_read_events();
     for event in &mut events {
         event.value = "</script><script>alert(2)</script>".into();
         event.error = Some(SCRIPT_IN_A_VALUE.into());
@@ -81,7 +81,7 @@ fn an_invalid_run_shows_what_broke() {
 #[test]
 fn a_valid_run_has_the_verdict_and_every_section() {
     let run = fixtures::run(&["partition"]);
-    let page = page(&run, &fixtures::steady(), vec![fixtures::valid_check()]);
+    let page = page(&run, &fixtures::steady_read_events(), vec![fixtures::valid_check()]);
     assert!(page.contains("<title>Valid: register-partition/20261122T130501Z-42</title>"));
     assert!(!page.contains("What broke"));
     for id in [
@@ -136,7 +136,7 @@ fn a_long_history_gives_a_bounded_page_that_keeps_its_outlier() {
 #[test]
 fn only_a_page_with_exit_code_0_is_called_valid() {
     let run = fixtures::run(&[]);
-    let events = fixtures::steady();
+    let events = fixtures::steady_read_events();
     let down = RunFacts { recovery: None, ..fixtures::facts() };
     let failed = RunFacts { harness_failures: vec!["no space".to_owned()], ..fixtures::facts() };
     let stopped = RunFacts { interrupted: true, ..fixtures::facts() };
@@ -219,7 +219,7 @@ fn dropped_operations_are_in_every_chart_and_table() {
 #[test]
 fn the_page_opens_with_the_verdict_and_one_sentence() {
     let header = |check| {
-        let page = page(&fixtures::run(&[]), &fixtures::steady(), vec![check]);
+        let page = page(&fixtures::run(&[]), &fixtures::steady_read_events(), vec![check]);
         between(&page, "<header", "</header>").to_owned()
     };
     let valid = header(fixtures::valid_check());
@@ -295,7 +295,7 @@ fn the_overview_says_what_limits_the_metrics() {
     ] {
         let host = json!({ "optimised": optimised });
         let run = RunInfo { world: world.to_owned(), host, ..fixtures::run(&[]) };
-        let page = page(&run, &fixtures::steady(), vec![fixtures::valid_check()]);
+        let page = page(&run, &fixtures::steady_read_events(), vec![fixtures::valid_check()]);
         let caveats = between(&page, "<ul class=\"caveats\"", "</ul>");
         assert!(caveats.contains("did not record"));
         assert_eq!(caveats.contains("unoptimised"), warns, "{world} {optimised}");
@@ -308,7 +308,7 @@ fn each_workload_and_the_limits_have_their_checks() {
     let mut checks = vec![fixtures::valid_check(), fixtures::invalid_check(), limit];
     crate::combined::label(&mut checks[0], "set");
     crate::combined::label(&mut checks[1], "register");
-    let page = page(&fixtures::run(&[]), &fixtures::steady(), checks);
+    let page = page(&fixtures::run(&[]), &fixtures::steady_read_events(), checks);
     for badge in ["✓ set", "✕ register", "? limits"] {
         assert!(between(&page, "<header", "</header>").contains(badge), "{badge}");
     }

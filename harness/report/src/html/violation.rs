@@ -6,7 +6,7 @@ use maud::{Markup, html};
 use workloads::checker::{Anomaly, Check, Counterexample, CounterexampleOperation};
 use workloads::moments;
 
-use crate::html::evidence::prose;
+use crate::html::evidence::render_prose;
 use crate::html::operation_table::operation_table;
 use crate::html::plot::Size;
 use crate::html::{anomaly, counterexample, lanes};
@@ -76,7 +76,7 @@ impl<'a> Violation<'a> {
     }
 
     /// The explanation and the drawing.
-    pub(super) fn story(&self, size: Size) -> Markup {
+    pub(super) fn explanation_and_figure(&self, size: Size) -> Markup {
         let faults = self.faults.unwrap_or_default();
         html! {
             @match self.proof {
@@ -85,7 +85,7 @@ impl<'a> Violation<'a> {
                     @if !example.operations.is_empty() { (counterexample::figure(example, faults, self.position, size)) }
                 },
                 Proof::Anomaly(anomaly) => {
-                    ol.explanation { @for step in &anomaly.explanation { li { (prose(step)) } } }
+                    ol.explanation { @for step in &anomaly.explanation { li { (render_prose(step)) } } }
                     (anomaly::figure(anomaly, faults, self.position, size))
                 },
             }
@@ -108,11 +108,11 @@ impl<'a> Violation<'a> {
 }
 
 /// The violations after the first, folded, and what the checks say about all their violations.
-pub(super) fn others(checks: &[Check], others: &[Violation<'_>]) -> Markup {
+pub(super) fn other_violations_section(checks: &[Check], others: &[Violation<'_>]) -> Markup {
     html! {
-        @if !others.is_empty() { h3 { (words::counted(others.len() as u64, "more violation")) } }
+        @if !others.is_empty() { h3 { (words::format_count(others.len() as u64, "more violation")) } }
         @for other in others {
-            details.other { summary { (other.heading()) } (other.story(Size::Wide)) (other.details()) }
+            details.other { summary { (other.heading()) } (other.explanation_and_figure(Size::Wide)) (other.details()) }
         }
         @for check in checks {
             @let hidden = check.partitions.map_or(0, |keys| keys.invalid.saturating_sub(check.counterexamples.len()));
@@ -133,7 +133,7 @@ fn faults_around(operations: &[CounterexampleOperation], faults: &[FaultWindow])
     let Some((from, to)) = CounterexampleOperation::span(operations) else {
         return html! {};
     };
-    let decimals = lanes::decimals(operations);
+    let decimals = lanes::decimals_needed(operations);
     let moment = |time| moments::text(time, decimals);
     let near: Vec<&FaultWindow> =
         faults.iter().filter(|window| window.start <= to && window.end + AROUND >= from).collect();
@@ -146,8 +146,8 @@ fn faults_around(operations: &[CounterexampleOperation], faults: &[FaultWindow])
                 @for window in near {
                     li {
                         a href={ "#fault-" (window.index) } { "Fault " (window.index) } ": "
-                        (window.description) ", active from " (words::moment(window.start))
-                        " to " (words::moment(window.end))
+                        (window.description) ", active from " (words::format_time(window.start))
+                        " to " (words::format_time(window.end))
                         span.muted { (relation(window, from, to)) }
                     }
                 }

@@ -8,7 +8,7 @@ use record::NodeId;
 use serde::{Deserialize, Serialize};
 
 use super::{FaultMetrics, Outcome, ScheduledOperation, leader_of};
-use crate::results::{RoleSample, elections};
+use crate::results::{RoleSample, election_times};
 use crate::words;
 
 /// Numbers of operations that were sent.
@@ -47,10 +47,10 @@ impl Asked {
                 hit.entry(node.to_string()).or_default().push(fault.start..fault.end);
             }
         }
-        let first_claim = roles.iter().find(|it| it.nodes.values().any(|role| role.leads()));
+        let first_claim = roles.iter().find(|it| it.nodes.values().any(|role| role.is_leader()));
         let has_leader = first_claim.and_then(leader_of).is_some();
         Asked {
-            leader_changes: has_leader.then(|| elections(roles).len() as u64),
+            leader_changes: has_leader.then(|| election_times(roles).len() as u64),
             deposed_leaders: count(
                 operations.clone(),
                 deposed(faults, if has_leader { roles } else { &[] }),
@@ -68,7 +68,7 @@ fn deposed(faults: &[FaultMetrics], roles: &[RoleSample]) -> Spans {
         let Some(new) = leader_of(sample) else { continue };
         let Some(old) = leader.replace(new).filter(|old| *old != new) else { continue };
         let later = || roles[position..].iter().take_while(|it| leader_of(it) != Some(old));
-        let claims = |it: &&RoleSample| it.nodes.get(&old).is_some_and(|role| role.leads());
+        let claims = |it: &&RoleSample| it.nodes.get(&old).is_some_and(|role| role.is_leader());
         let claimed = later().take_while(claims).last().map(|it| it.time);
         let is_running = |fault: &&FaultMetrics| {
             let answers =
@@ -111,7 +111,7 @@ impl fmt::Display for Asked {
         match self.leader_changes {
             None => f.write_str("no single leader was seen")?,
             Some(0) => f.write_str("no leader change")?,
-            Some(count) => f.write_str(&words::counted(count, "leader change"))?,
+            Some(count) => f.write_str(&words::format_count(count, "leader change"))?,
         }
         let (Sent { reads, writes }, place) = match self.deposed_leaders == Sent::default() {
             true => (self.hit_nodes, "a node under a fault"),
@@ -121,7 +121,7 @@ impl fmt::Display for Asked {
             (0, 0) => write!(f, "; no operation went to {place}"),
             _ => {
                 let [reads, writes] =
-                    [words::counted(reads, "read"), words::counted(writes, "write")];
+                    [words::format_count(reads, "read"), words::format_count(writes, "write")];
                 write!(f, "; {reads} and {writes} went to {place}")
             }
         }

@@ -8,7 +8,7 @@ use super::{LoadRecord, Outcome, Pacing, ScheduledOperation};
 
 /// Sets the time for which each operation would queue in its client even if every response took the fault-free median.
 /// Returns the clients' utilisation with such responses. From 1 on they cannot sustain the rate.
-pub(super) fn assess(
+pub(super) fn estimate_client_queueing(
     operations: &mut [ScheduledOperation<'_>],
     situations: &[Situation],
     load: &LoadRecord,
@@ -26,7 +26,7 @@ pub(super) fn assess(
     let mut free_from: BTreeMap<(usize, Option<bool>), VecDeque<u64>> = BTreeMap::new();
     let mut busy: BTreeMap<Option<bool>, f64> = BTreeMap::new();
     for operation in operations {
-        let spares = load.spares_of(operation.client, operation.is_write);
+        let spares = load.concurrency_of(operation.client, operation.is_write);
         let class = spares.map(|_| operation.is_write);
         let slots = spares.unwrap_or(1);
         *busy.entry(class).or_default() += usual as f64 * operation.count as f64 / slots as f64;

@@ -83,7 +83,7 @@ impl Cost {
             Cost::Throughput if value < 100.0 => format!("{value:.1}/s"),
             Cost::Throughput => format!("{}/s", words::count(whole)),
             Cost::Cpu => words::duration(whole),
-            Cost::Memory | Cost::Data | Cost::Written | Cost::Sent => words::size(value),
+            Cost::Memory | Cost::Data | Cost::Written | Cost::Sent => words::format_bytes(value),
             Cost::Files | Cost::Threads => words::count(whole),
             Cost::Syncs | Cost::Messages => {
                 let text = format!("{value:.2}");

@@ -14,7 +14,7 @@ use super::outages::first_start;
 use super::{LoadRecord, Recording};
 use crate::combined::PARTS;
 use crate::effects::RunEffects;
-use crate::operations::{TimedOperation, pair};
+use crate::operations::{TimedOperation, pair_events};
 use crate::results::RunInfo;
 
 /// Maximum number of entries for dropped operations. Beyond that, one entry stands for several operations.
@@ -112,7 +112,7 @@ pub(super) fn operations<'a>(
     let left_out = Vec::from_iter(operations.extract_if(
         ..,
         |&mut ScheduledOperation { due, end, .. }| {
-            load.stalled(due..due + 1) > 0 || 2 * load.stalled(due..end) > end - due
+            load.stalled_time(due..due + 1) > 0 || 2 * load.stalled_time(due..end) > end - due
         },
     ));
     operations.sort_by_key(|operation| operation.due);
@@ -179,7 +179,7 @@ fn sent<'a>(
             workload,
             is_write,
             is_unfamiliar: effect.is_none(),
-            may_have_waited: load.spares_of(client, is_write).is_none() || held.contains(&due),
+            may_have_waited: load.concurrency_of(client, is_write).is_none() || held.contains(&due),
             start_of_client: 0,
             node: operation.node(),
             error,
@@ -189,7 +189,7 @@ fn sent<'a>(
             situation: 0,
         }
     };
-    let all = crate::operations::measured(pair(recording.events));
+    let all = crate::operations::measured_operations(pair_events(recording.events));
     // The workload `revisions` finds out by trying which operations a client has.
     let is_supported = |end: &Event| end.error.as_deref() != Some(NO_OLD_REVISIONS);
     all.iter()
@@ -359,7 +359,7 @@ fn remove_late_starts(operations: &mut [ScheduledOperation<'_>], load: &LoadReco
     let mut free_from: BTreeMap<usize, u64> = BTreeMap::new();
     for operation in operations.iter_mut().filter(|it| it.outcome != Outcome::Dropped) {
         let answer = operation.end - operation.sent;
-        if load.spares_of(operation.client, operation.is_write).is_none() {
+        if load.concurrency_of(operation.client, operation.is_write).is_none() {
             let free = free_from.entry(operation.client).or_default();
             *free = operation.due.max(*free) + answer;
             operation.waited = operation.waited.min(*free - operation.due);

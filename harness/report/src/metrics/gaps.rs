@@ -70,7 +70,7 @@ impl<'s, 'a> Writes<'s, 'a> {
         ends.sort_unstable();
         let Some(&last) = ends.last() else { return attempts.count() > 0 };
         let usual = ends.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or_default();
-        let last_gap = fault.end - last - self.load.stalled(last..fault.end);
+        let last_gap = fault.end - last - self.load.stalled_time(last..fault.end);
         last_gap > LAST_GAP_FACTOR * usual.max(ends[0] - fault.start)
             && attempts.filter(|it| it.sent >= last).count() >= LAST_GAP_WRITES_MIN
     }
@@ -94,15 +94,15 @@ fn gap(load: &LoadRecord, span: Range<u64>, attempts: &[&ScheduledOperation<'_>]
     // was over.
     let unasked = last_failure.unwrap_or(span.start);
     let starting = success.map_or(0, |write| write.start_of_client).min(awaited_from - unasked);
-    let stalled = load.stalled(unasked..span.end);
+    let stalled = load.stalled_time(unasked..span.end);
     // Failures at the old leader say nothing about a new leader that nobody asks.
-    let moving = load.moving(span.clone());
+    let moving = load.leader_switch_time(span.clone());
     let length = span.end - span.start;
     Outage {
         start: span.start,
         time: length.saturating_sub(stalled + starting.max(moving)),
         at_least: (failed_until - first_attempt + span.end - awaited_from)
-            .saturating_sub(stalled + load.moving(first_attempt..failed_until)),
+            .saturating_sub(stalled + load.leader_switch_time(first_attempt..failed_until)),
         at_most: Some(length),
     }
 }

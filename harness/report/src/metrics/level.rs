@@ -110,7 +110,7 @@ impl<'a> Levels<'a> {
 
     /// The drops in the success rate after a heal. Once service has stayed at its level for `horizon`, a later drop has
     /// another cause, unless it never ends.
-    pub(super) fn dips<'s>(
+    pub(super) fn success_rate_drops<'s>(
         &self,
         heal: u64,
         operations: impl Iterator<Item = &'s ScheduledOperation<'a>>,
@@ -246,10 +246,10 @@ fn shortfall(
         "service has not returned to its level: {} serves {} of {} since {}, and served {} before the \
          first fault{}",
         node.unwrap_or("the system"),
-        words::share(now.served, now.sent),
+        words::format_percent(now.served, now.sent),
         f.map_or("the operations".to_owned(), |f| format!("`{f}`")),
-        words::moment(since[0].sent),
-        words::share(level.served, level.sent),
+        words::format_time(since[0].sent),
+        words::format_percent(level.served, level.sent),
         error.as_ref().map(|error| format!(" (last error: {error})")).unwrap_or_default(),
     );
     Shortfall { error, sentence }

@@ -108,7 +108,7 @@ impl LoadRecord {
     }
 
     /// Reconstructs as much of the record as the other files of a run show.
-    pub(super) fn assumed(Recording { run, facts, .. }: Recording<'_>) -> LoadRecord {
+    pub(super) fn reconstruct(Recording { run, facts, .. }: Recording<'_>) -> LoadRecord {
         let time_limit = run.options["time_limit"].as_str().map(humantime::parse_duration);
         let time_limit = time_limit.and_then(Result::ok).map(|time| time.as_nanos() as u64);
         LoadRecord {
@@ -120,7 +120,7 @@ impl LoadRecord {
     }
 
     /// The part of `span` in which the harness was stalled.
-    pub(super) fn stalled(&self, span: Range<u64>) -> u64 {
+    pub(super) fn stalled_time(&self, span: Range<u64>) -> u64 {
         overlap(&self.stalls, span)
     }
 
@@ -135,7 +135,7 @@ impl LoadRecord {
     }
 
     /// A sentence about the starvation of the harness and its remedy; none if it was never starved.
-    pub(crate) fn starvation(&self) -> Option<String> {
+    pub(crate) fn starvation_warning(&self) -> Option<String> {
         (!self.starved.is_empty()).then(|| {
             format!(
                 "the harness was starved for {}, by its own clients or by other programs; lower \
@@ -147,12 +147,12 @@ impl LoadRecord {
     }
 
     /// The part of `span` in which the clients were on their way to a new leader.
-    pub(super) fn moving(&self, span: Range<u64>) -> u64 {
+    pub(super) fn leader_switch_time(&self, span: Range<u64>) -> u64 {
         overlap(&self.moves, span)
     }
 
     /// The number of reads or writes that a client sends concurrently. `None` if it has no extra clients.
-    pub(super) fn spares_of(&self, client: usize, is_write: bool) -> Option<usize> {
+    pub(super) fn concurrency_of(&self, client: usize, is_write: bool) -> Option<usize> {
         self.spares
             .get(client)
             .copied()

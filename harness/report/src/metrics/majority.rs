@@ -32,7 +32,7 @@ impl Majority {
         let hit = BTreeSet::from_iter(faults().flat_map(lost_nodes).map(ToString::to_string));
         // Earlier releases did not record the majority within a service.
         let is_unknown = |it: &FaultRecord| {
-            run.services().is_some() && it.parameters[QUORUM_LEFT_IN_GROUP].is_null()
+            run.services_text().is_some() && it.parameters[QUORUM_LEFT_IN_GROUP].is_null()
         };
         let nodes = usize::from(run.nodes);
         let is_connected = faults().all(|it| it.leaves_majority() || is_unknown(it));

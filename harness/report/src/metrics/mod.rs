@@ -157,13 +157,14 @@ impl<'a> Measurement<'a> {
     }
 
     pub(crate) fn in_folder(folder: &Path, recording: Recording<'a>) -> Measurement<'a> {
-        let samples = crate::recorded_run::lines(&folder.join(resources::FILE)).unwrap_or_default();
+        let samples =
+            crate::recorded_run::read_json_lines(&folder.join(resources::FILE)).unwrap_or_default();
         Measurement { samples, ..Measurement::new(recording, LoadRecord::read(folder)) }
     }
 
     /// `load` is none for a run that did not record its load.
     pub(crate) fn new(recording: Recording<'a>, load: Option<LoadRecord>) -> Measurement<'a> {
-        let load = load.unwrap_or_else(|| LoadRecord::assumed(recording));
+        let load = load.unwrap_or_else(|| LoadRecord::reconstruct(recording));
         Measurement::with_reads(recording, load, &[])
     }
 
@@ -205,7 +206,8 @@ impl<'a> Measurement<'a> {
             faults,
             notes: Vec::new(),
         };
-        let client_load = client_load::assess(&mut operations, &situations, &load);
+        let client_load =
+            client_load::estimate_client_queueing(&mut operations, &situations, &load);
         let mut measurement = Measurement {
             metrics,
             operations,
@@ -228,7 +230,7 @@ impl<'a> Measurement<'a> {
         let operations = scope.operations.clone();
         self.operations
             .iter()
-            .filter(move |operation| fits[operation.situation] && operations.include(operation))
+            .filter(move |operation| fits[operation.situation] && operations.includes(operation))
     }
 }
 

@@ -40,8 +40,8 @@ pub(super) fn notes(
         notes.push(format!(
             "the harness itself was stalled for {} in total, as happens on a busy machine, so \
              latency and availability leave out {}",
-            words::duration(load.stalled(0..u64::MAX)),
-            words::counted(left_out, "operation"),
+            words::duration(load.stalled_time(0..u64::MAX)),
+            words::format_count(left_out, "operation"),
         ));
     }
     if measurement.client_load >= CLIENT_LOAD_NOTED {
@@ -49,7 +49,7 @@ pub(super) fn notes(
             "the harness could not keep up: even without a fault, this rate needs {:.0} % of the time \
              of {}, so operations queue in the harness; raise --concurrency or lower --rate",
             100.0 * measurement.client_load,
-            words::counted(load.clients as u64, "client"),
+            words::format_count(load.clients as u64, "client"),
         ));
     }
     if measurement.client_load >= 1.0 || has_growing_queue(measurement) {
@@ -71,7 +71,7 @@ pub(super) fn notes(
     if !names.is_empty() && load.pacing != Pacing::Commands {
         notes.push(format!(
             "operations without an `effect` count as writes: {}",
-            words::shorten(&words::list(&names), ERROR_MAX),
+            words::shorten(&words::join_with_and(&names), ERROR_MAX),
         ));
     }
     match load.pacing {
@@ -97,7 +97,7 @@ pub(super) fn notes(
             "this run did not record the delays of the harness, or when operations were dropped"
                 .to_owned();
         if dropped_sometime > 0 {
-            let dropped = words::counted(dropped_sometime, "dropped operation");
+            let dropped = words::format_count(dropped_sometime, "dropped operation");
             note += &format!(
                 "; only the metrics of all operations in the whole run count its {dropped}"
             );

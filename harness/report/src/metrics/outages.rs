@@ -155,7 +155,7 @@ pub(super) fn of_faults(
         let is_alone = windows.iter().all(|it| it.end <= window.end || it.start > window.end);
         let next_start = next_after(window);
         let recovery = (record.healed_time.is_some() && is_alone)
-            .then(|| recoveries.after(window.end, next_start));
+            .then(|| recoveries.after_heal(window.end, next_start));
         let until = recovery.map_or(window.end, |it| it.end().or(next_start).unwrap_or(u64::MAX));
         // Faults that follow each other at once have one recovery.
         let is_followed = next_start.is_some_and(|next| next < window.end + FOLLOWS_AT_ONCE);
@@ -228,7 +228,7 @@ pub(super) fn of_run(load: &LoadRecord, operations: &[ScheduledOperation<'_>]) -
 
 /// The node that leads in the highest term. None if several do, as in a system without a leader.
 pub(crate) fn leader_of(sample: &RoleSample) -> Option<NodeId> {
-    let leaders = || sample.nodes.iter().filter(|(_, it)| it.leads());
+    let leaders = || sample.nodes.iter().filter(|(_, it)| it.is_leader());
     let (node, newest) = leaders().max_by_key(|(_, it)| it.term)?;
     (leaders().filter(|(_, it)| it.term == newest.term).count() == 1).then_some(*node)
 }

@@ -110,11 +110,11 @@ impl<'s, 'a> Recoveries<'s, 'a> {
     fn dips(&self, span: &Range<u64>) -> Vec<SuccessRateDrops> {
         let during = self.timeline.during(span.clone());
         let within = during.filter(|it| it.sent >= span.start && it.end <= span.end);
-        self.levels.dips(span.start, within, self.load.recovery_limit)
+        self.levels.success_rate_drops(span.start, within, self.load.recovery_limit)
     }
 
     /// The recovery from a heal at this time.
-    pub(super) fn after(&self, heal: u64, next_fault: Option<u64>) -> Outage {
+    pub(super) fn after_heal(&self, heal: u64, next_fault: Option<u64>) -> Outage {
         let facts = self.recording.facts;
         let probes_from = self.load.end.max(facts.final_heal.unwrap_or_default()).max(heal);
         let until = next_fault.unwrap_or(probes_from);
@@ -137,8 +137,10 @@ impl<'s, 'a> Recoveries<'s, 'a> {
             None if self.load.needs_operator && held_by.is_none() => end,
             None => heal,
         };
-        let at_least = failed_until.saturating_sub(start + self.load.moving(start..failed_until));
-        let unseen = self.load.stalled(failed_until..end) + self.load.moving(start..end);
+        let at_least =
+            failed_until.saturating_sub(start + self.load.leader_switch_time(start..failed_until));
+        let unseen =
+            self.load.stalled_time(failed_until..end) + self.load.leader_switch_time(start..end);
         let time = (end - start).saturating_sub(unseen);
         Outage { start, time, at_least, at_most: held_by.map(|end| end - start) }
     }
@@ -187,8 +189,10 @@ impl<'s, 'a> Recoveries<'s, 'a> {
         let (before, after) = roles.split_at(roles.partition_point(|it| it.time < span.start));
         let furthest = |it: &RoleSample| it.nodes.values().filter_map(|role| role.committed).max();
         // Different services count their positions in different ways.
-        let goal =
-            before.last().and_then(furthest).filter(|_| self.recording.run.services().is_none());
+        let goal = before
+            .last()
+            .and_then(furthest)
+            .filter(|_| self.recording.run.services_text().is_none());
         let mut failed_until = span.start;
         for sample in after.iter().take_while(|sample| sample.time < span.end) {
             let is_back = match sample.nodes.get(&node) {

@@ -71,7 +71,7 @@ pub enum Operations {
 }
 
 impl Operations {
-    pub(super) fn include(&self, operation: &ScheduledOperation<'_>) -> bool {
+    pub(super) fn includes(&self, operation: &ScheduledOperation<'_>) -> bool {
         match self {
             Operations::All => true,
             Operations::Reads => !operation.is_write,

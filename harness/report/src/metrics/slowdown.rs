@@ -92,7 +92,7 @@ impl Measurement<'_> {
             "no {kind} succeeded before the first fault, so the system may have stayed slower; begin \
              the first fault later"
         );
-        checklist::unknown(BASELINE, summary, reason)
+        checklist::unknown_check(BASELINE, summary, reason)
     }
 }
 

@@ -95,7 +95,7 @@ pub enum FaultEffects {
 
 impl FaultEffects {
     /// Whether a run can only be valid if the check named `check` is conclusive.
-    pub fn require(self, check: &str) -> bool {
+    pub fn requires_check(self, check: &str) -> bool {
         self == FaultEffects::Required || !FAULT_CHECKS.contains(&check)
     }
 }
@@ -137,7 +137,7 @@ impl Evidence {
             failures.iter().filter(|it| it.has_anomaly(&[NOT_LINEARIZABLE, IMPOSSIBLE_RESULT]));
         let stale_reads = Vec::from_iter(unspecific.filter_map(Signature::as_stale_read));
         let is_given = |early: &&EarlyFailure| {
-            failures.iter().chain(&stale_reads).any(|own| own.names(&early.failure))
+            failures.iter().chain(&stale_reads).any(|own| own.matches_failure(&early.failure))
         };
         for early in self.early.iter().filter(is_given) {
             had.faults.retain(|class| early.faults.contains(class));

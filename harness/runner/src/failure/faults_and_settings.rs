@@ -25,7 +25,7 @@ impl FaultsAndSettings {
     }
 
     /// Whether a run with the faults and settings of `self` satisfies all that is `needed`.
-    pub fn meet(&self, needed: &FaultsAndSettings) -> bool {
+    pub fn satisfies(&self, needed: &FaultsAndSettings) -> bool {
         self.meet_faults(&needed.faults)
             && needed.settings.iter().all(|setting| self.meet_setting(setting, needed))
     }
@@ -53,14 +53,14 @@ impl FaultsAndSettings {
 impl fmt::Display for FaultsAndSettings {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut parts =
-            Vec::from_iter(self.faults.iter().rev().map(|class| class.words().to_owned()));
+            Vec::from_iter(self.faults.iter().rev().map(|class| class.display_text().to_owned()));
         parts.extend(self.faults.is_empty().then(|| "no fault".to_owned()));
         let settings = Vec::from_iter(self.settings.iter().map(String::as_str));
         let by_name = settings.chunk_by(|one, other| {
             FaultsAndSettings::name_of(one) == FaultsAndSettings::name_of(other)
         });
         parts.extend(by_name.map(|values| values.join(" or ")));
-        formatter.write_str(&platform::output::one_line(&words::list(&parts)))
+        formatter.write_str(&platform::output::one_line(&words::join_with_and(&parts)))
     }
 }
 
@@ -87,7 +87,7 @@ mod tests {
     fn a_run_needs_every_class_and_one_value_of_each_setting() {
         let meets = |needed| {
             FaultsAndSettings::example(&["kill", "sync=off", "--shards=2"])
-                .meet(&FaultsAndSettings::example(needed))
+                .satisfies(&FaultsAndSettings::example(needed))
         };
         assert!(meets(&["pause", "sync=off", "sync=batch", "--shards"]));
         assert!(!meets(&["power-loss"]));

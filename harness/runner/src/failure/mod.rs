@@ -157,7 +157,7 @@ impl Failure {
     }
 
     /// The signal or status with which the failed process ended, if it did.
-    pub fn ended(&self) -> Option<&String> {
+    pub fn exit_status(&self) -> Option<&String> {
         self.exit.as_ref().or(self.signature.ended.as_ref())
     }
 

@@ -105,7 +105,7 @@ impl Signature {
     /// Whether `self`, taken as a pattern, matches the failure `seen`. This is the only definition
     /// of "the same failure": all fields must be equal, except that `self` may omit its check and
     /// its workload, and may contain the wildcard [`ANY`].
-    pub fn names(&self, seen: &Signature) -> bool {
+    pub fn matches_failure(&self, seen: &Signature) -> bool {
         let fits = |own: &Option<String>, seen: &Option<String>| {
             matches(own.as_deref().unwrap_or_default(), seen.as_deref().unwrap_or_default())
         };
@@ -113,13 +113,15 @@ impl Signature {
         // A read and a write that fail with the same answer count as equal. Which of the two a
         // recovering node gets depends on what it happened to serve before the first fault.
         if is_operation(self) && is_operation(seen) && self.asked != seen.asked {
-            return self.names(&Signature { asked: self.asked.clone(), ..seen.clone() });
+            return self.matches_failure(&Signature { asked: self.asked.clone(), ..seen.clone() });
         }
         if let Some(message) = self.upgraded_message().filter(|_| self.message != seen.message) {
-            return Signature { message: Some(message.to_owned()), ..self.clone() }.names(seen);
+            return Signature { message: Some(message.to_owned()), ..self.clone() }
+                .matches_failure(seen);
         }
         if self.has_anomaly(&[NOT_LINEARIZABLE]) && seen.has_anomaly(&KINDS_OF_NOT_LINEARIZABLE) {
-            return Signature { anomaly: seen.anomaly.clone(), ..self.clone() }.names(seen);
+            return Signature { anomaly: seen.anomaly.clone(), ..self.clone() }
+                .matches_failure(seen);
         }
         (self.check.is_empty() || matches(&self.check, &seen.check))
             && (self.workload.is_none() || fits(&self.workload, &seen.workload))
@@ -192,7 +194,7 @@ impl Signature {
     }
 
     /// Whether a campaign's report lists `self` and `seen` in one row. This is looser than
-    /// [`Signature::names`], and is never used to accept a failure: the workload is ignored, the
+    /// [`Signature::matches_failure`], and is never used to accept a failure: the workload is ignored, the
     /// messages of a test command may differ in one word, such as a random name, and those of a crash
     /// may differ in the value that they print.
     pub fn resembles(&self, seen: &Signature) -> bool {
@@ -209,7 +211,7 @@ impl Signature {
         self.is_loss() && seen.is_loss()
             // A node may still answer a status request just before it hangs.
             || self.is_silent_hang() && seen.is_silent_hang()
-            || Signature { message: message.clone(), ..self.in_any_workload() }.names(seen)
+            || Signature { message: message.clone(), ..self.in_any_workload() }.matches_failure(seen)
     }
 
     /// The parts of a crash's message beside the values that it prints: texts in quotes, and all from
@@ -403,12 +405,14 @@ mod tests {
             ))
         };
         let write = failed("write", "not connected");
-        assert!(write.names(&failed("read", "not connected")));
-        assert!(!write.names(&failed("read", "damaged")));
-        assert!(!write.names(&failed("status", "not connected")));
+        assert!(write.matches_failure(&failed("read", "not connected")));
+        assert!(!write.matches_failure(&failed("read", "damaged")));
+        assert!(!write.matches_failure(&failed("status", "not connected")));
 
         let hang = failed("status", "");
-        assert!(hang.resembles(&failed("write", "")) && !hang.names(&failed("write", "")));
+        assert!(
+            hang.resembles(&failed("write", "")) && !hang.matches_failure(&failed("write", ""))
+        );
         assert!(!hang.resembles(&write));
     }
 
@@ -416,8 +420,8 @@ mod tests {
     fn a_signature_names_only_what_it_spells_out() {
         let seen =
             Signature::example("check = 'crash', message = 'no key a in log', location = 'a.rs'");
-        let names = |fields| Signature::example(fields).names(&seen);
-        assert!(seen.names(&seen));
+        let names = |fields| Signature::example(fields).matches_failure(&seen);
+        assert!(seen.matches_failure(&seen));
         assert!(names("message = 'no key {any} in {any}', location = '{any}'"));
         assert!(!names("check = 'crash'"));
         assert!(!names("message = 'no key a in log'"));
@@ -434,7 +438,9 @@ mod tests {
         };
         let vote = crash("unexpected Envelope { message: Vote }", "a.rs");
         let read = "unexpected Envelope { message: Read { seq: # } }";
-        assert!(vote.resembles(&crash(read, "a.rs")) && !vote.names(&crash(read, "a.rs")));
+        assert!(
+            vote.resembles(&crash(read, "a.rs")) && !vote.matches_failure(&crash(read, "a.rs"))
+        );
         assert!(!vote.resembles(&crash(read, "b.rs")));
         let says = |message: &str| Signature { message: Some(message.to_owned()), ..vote.clone() };
         assert!(says("KeyError: 'alice'").resembles(&says("KeyError: 'bob'")));

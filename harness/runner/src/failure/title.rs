@@ -212,7 +212,7 @@ pub fn seen_with(kinds: &[&str]) -> String {
     if nouns.is_empty() {
         "seen without faults".to_owned()
     } else {
-        format!("seen with {}", words::list(&nouns))
+        format!("seen with {}", words::join_with_and(&nouns))
     }
 }
 
@@ -220,7 +220,7 @@ fn noun(kind: &str) -> String {
     match FaultClass::of(kind) {
         _ if ["partition", "pause", "kill"].contains(&kind) => format!("a {kind}"),
         Some(FaultClass::Outage) | None => format!("the fault {kind}"),
-        Some(class) => class.words().to_owned(),
+        Some(class) => class.display_text().to_owned(),
     }
 }
 

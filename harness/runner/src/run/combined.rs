@@ -13,7 +13,7 @@ use workloads::registry;
 use workloads::workload::{REVISIONS, Workload};
 
 /// The names of the workloads in a value of `--workload`.
-pub fn parts(workload: &str) -> impl Iterator<Item = &str> {
+pub fn workload_names(workload: &str) -> impl Iterator<Item = &str> {
     // A program may have added a workload with such a name.
     let is_one = registry::workload(workload).is_some();
     workload.splitn(if is_one { 1 } else { usize::MAX }, '+')
@@ -26,12 +26,12 @@ pub fn can_combine(adapter_file: &Adapter, workloads: &[&str]) -> bool {
     let find = |name: &&str| offered.iter().copied().find(|workload| workload.name == *name);
     let found: Option<Vec<&Workload>> = workloads.iter().map(find).collect();
     let is_local = |name: &&str| adapter_file.hunt().local_reads.iter().any(|local| local == name);
-    found.is_some_and(|found| !found.is_empty() && refusal(adapter_file, &found).is_none())
+    found.is_some_and(|found| !found.is_empty() && refusal_reason(adapter_file, &found).is_none())
         && (workloads.iter().all(is_local) || !workloads.iter().any(is_local))
 }
 
 /// The reason why one run cannot have all these workloads, if there is one.
-pub(super) fn refusal(adapter_file: &Adapter, workloads: &[&Workload]) -> Option<String> {
+pub(super) fn refusal_reason(adapter_file: &Adapter, workloads: &[&Workload]) -> Option<String> {
     if workloads.len() < 2 {
         return None;
     }
@@ -91,7 +91,7 @@ pub(super) fn record(options: &mut serde_json::Value, parts: &[Part]) {
 pub(super) fn keep_own_workloads(run: &Path, parts: &[Part]) -> Result<(), WriteError> {
     parts.iter().try_for_each(|part| {
         let folder = part.label().map_or_else(|| run.to_owned(), |name| folder_of(run, name));
-        report::own_workload::keep(&folder, part.workload)
+        report::own_workload::write_record(&folder, part.workload)
     })
 }
 

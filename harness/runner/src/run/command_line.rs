@@ -12,7 +12,7 @@ pub const EMBEDDED: &str = "BREAKWATER_EMBEDDED";
 pub static IS_EMBEDDED: AtomicBool = AtomicBool::new(false);
 
 /// The variable that another process of this program needs to be the harness too.
-pub fn embedding() -> Option<(&'static str, &'static str)> {
+pub fn embedding_env_var() -> Option<(&'static str, &'static str)> {
     IS_EMBEDDED.load(Ordering::Relaxed).then_some((EMBEDDED, "1"))
 }
 
@@ -32,7 +32,7 @@ pub fn arguments() -> Vec<OsString> {
 }
 
 /// The shell command that repeats a run with this seed.
-pub fn command(seed: u64) -> String {
+pub fn repeat_command(seed: u64) -> String {
     let mut words: Vec<String> = arguments().iter().map(|argument| quoted(argument)).collect();
     words.push(format!("--seed {seed}"));
     with_arguments(&words)
@@ -45,7 +45,7 @@ pub fn with_arguments(arguments: &[String]) -> String {
 
 /// The shell command with which this program was called.
 pub fn program() -> String {
-    if let Some((name, value)) = embedding() {
+    if let Some((name, value)) = embedding_env_var() {
         return format!(
             "{name}={value} {}",
             quoted(platform::own_process::own_binary().as_os_str())

@@ -70,13 +70,15 @@ impl FailFast {
 
     /// Takes the next event.
     pub fn push(&mut self, event: &Event) {
-        for watch in self.workloads.iter_mut().filter(|watch| watch.clients.have(event.process)) {
+        for watch in
+            self.workloads.iter_mut().filter(|watch| watch.clients.contains_process(event.process))
+        {
             watch.push(event);
         }
     }
 
     /// The proved violation in a sentence; none so far.
-    pub fn proved(&self) -> Option<String> {
+    pub fn proved_violation(&self) -> Option<String> {
         self.workloads.iter().find_map(|watch| watch.violation.get().cloned())
     }
 }
@@ -116,7 +118,7 @@ impl WorkloadWatch {
             let mut found = watcher.push(event);
             if Duration::from_nanos(event.time.saturating_sub(self.probed)) >= PAUSE {
                 self.probed = event.time;
-                found.extend(watcher.probe());
+                found.extend(watcher.check_now());
             }
             if let Some(violation) = found.first() {
                 // The first violation counts.
@@ -219,10 +221,10 @@ mod tests {
         let mut watch = FailFast::new(workload("register").unwrap().expectations, None).unwrap();
         for mut event in notation::parse("p0 w1 ; p1 w2 ; p0 r1").unwrap() {
             event.time = event.index * super::PAUSE.as_nanos() as u64;
-            assert_eq!(watch.proved(), None, "{event:?}");
+            assert_eq!(watch.proved_violation(), None, "{event:?}");
             watch.push(&event);
         }
-        let proved = watch.proved().unwrap();
+        let proved = watch.proved_violation().unwrap();
         assert!(proved.starts_with("event 5 at "), "{proved}");
     }
 
@@ -238,10 +240,10 @@ mod tests {
             watch.push(event);
         }
         let deadline = Instant::now() + Duration::from_secs(30);
-        while watch.proved().is_none() && Instant::now() < deadline {
+        while watch.proved_violation().is_none() && Instant::now() < deadline {
             std::thread::yield_now();
         }
-        let proved = watch.proved().unwrap();
+        let proved = watch.proved_violation().unwrap();
         assert!(proved.contains("thin-air-read"), "{proved}");
     }
 

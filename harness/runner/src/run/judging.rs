@@ -31,11 +31,19 @@ pub fn checks(
         if events.iter().all(|event| event.kind != EventKind::Ok) {
             // Every property holds for operations that all failed.
             for check in checks.iter_mut().filter(|check| check.verdict == Verdict::Valid) {
-                *check = checklist::unknown(&check.name, NOT_CHECKED, "no operation succeeded");
+                *check =
+                    checklist::unknown_check(&check.name, NOT_CHECKED, "no operation succeeded");
             }
         }
         let effects = effects.of(part.workload.name);
-        exercised::tighten(&mut checks, part.workload, effects, &events, faults, facts);
+        exercised::downgrade_if_underexercised(
+            &mut checks,
+            part.workload,
+            effects,
+            &events,
+            faults,
+            facts,
+        );
         if durability::applies_to(part.workload)
             && let Some(visibility) = Visibility::of(part, &events)
         {

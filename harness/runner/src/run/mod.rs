@@ -53,7 +53,7 @@ use report::files::{self, WriteError};
 use report::metrics::Recording;
 use report::results::{ADAPTER_FILE, FORMAT, LIMITS, REMARKS, RunInfo, SERVICES};
 use report::{analysis, checklist, recorded_run, terminal};
-use systems::seed::stream;
+use systems::seed::stream_seed;
 use systems::setup::processes;
 use systems::{System, SystemOptions};
 use workloads::checker::Check;
@@ -63,7 +63,7 @@ pub use self::finished::{judge_recorded, tally_of};
 use self::nodes::cluster::Cluster;
 pub(crate) use self::phases::recording::Recorded;
 use self::phases::recording::RunError;
-pub use self::phases::recording::{Setting, record};
+pub use self::phases::recording::{Setting, run_recorded_phases};
 use self::prepare::resolved::ResolvedRun;
 use self::prepare::{upgrade, warnings};
 use self::process::ChosenPlatform;
@@ -81,16 +81,17 @@ use crate::scenario::{self, Scenario};
 const RELEASE_LIMIT: Duration = Duration::from_secs(60);
 
 /// Executes one real run. `None` if it was stopped before its nodes served.
-pub async fn make(
+pub async fn execute_real_run(
     options: ResolvedRun,
 
     chosen: ChosenPlatform,
 ) -> Result<Option<Finished>, RunError> {
     let stop = Stop::listen()?;
-    let (run_folder, info) = begin(&options, &chosen.why, chosen.platform.notes())?;
+    let (run_folder, info) = create_run_folder(&options, &chosen.why, chosen.platform.notes())?;
     let progress = ProgressPrinter::new(options.is_silent(), options.spec.time_limit);
     progress.header(&info);
-    let Some((recorded, cluster)) = operate(&options, &chosen, &run_folder, progress, stop).await?
+    let Some((recorded, cluster)) =
+        start_and_record(&options, &chosen, &run_folder, progress, stop).await?
     else {
         return Ok(None);
     };
@@ -103,7 +104,7 @@ pub async fn make(
 }
 
 /// Phase 1 without the nodes: creates the folder of the run, and describes the run in it.
-pub fn begin(
+pub fn create_run_folder(
     options: &ResolvedRun,
     platform: &str,
     platform_notes: Vec<String>,
@@ -118,7 +119,7 @@ pub fn begin(
         tracing::warn!("{error:#}");
     }
     let mut info = run_info(options, platform, platform_notes, &run_folder, started);
-    if options.needs(Requirement::Disk) {
+    if options.has_requirement(Requirement::Disk) {
         info.options["disk_model"] = spec.disk_model.unwrap_or_default().to_string().into();
     }
     files::write_run(&run_folder.path(), &info)?;
@@ -136,7 +137,7 @@ pub fn begin(
 }
 
 /// The system of a run, and its cluster, which is not started yet.
-pub fn assemble(
+pub fn build_system_and_cluster(
     options: &ResolvedRun,
     chosen: &ChosenPlatform,
     run_folder: &RunFolder,
@@ -157,7 +158,7 @@ pub fn assemble(
         workload: options.first().workload.name,
         settings: options.settings.clone(),
         adapter: options.adapter.clone(),
-        seed: stream(options.seed, "system"),
+        seed: stream_seed(options.seed, "system"),
         folder: Some(run_folder.path()),
     }));
     let cluster = Cluster::new(
@@ -179,13 +180,14 @@ pub fn assemble(
     cluster.may_have_single_copies = options.adapter.is_some();
     let programs =
         upgrade::programs(spec, &options.adapter_file()).map_err(std::io::Error::other)?;
-    let cluster = Arc::new(cluster.on_disks(disks).moved(moved).with_programs(programs));
+    let cluster =
+        Arc::new(cluster.on_disks(disks).with_address_move(moved).with_programs(programs));
     Ok((system, cluster))
 }
 
 /// Starts the nodes, and executes phases 2 to 4. Returns the recorded data, which are also in the folder of the run;
 /// `None` if the run was stopped before the nodes served.
-pub(crate) async fn operate(
+pub(crate) async fn start_and_record(
     options: &ResolvedRun,
     chosen: &ChosenPlatform,
     run_folder: &RunFolder,
@@ -193,14 +195,14 @@ pub(crate) async fn operate(
     mut stop: Stop,
 ) -> Result<Option<(Recorded, Arc<Cluster>)>, RunError> {
     let spec = &options.spec;
-    let (system, cluster) = assemble(options, chosen, run_folder)?;
+    let (system, cluster) = build_system_and_cluster(options, chosen, run_folder)?;
     if !spec.is_simulated() {
         cluster.keep_notes(run_folder.file(cut_off::NOTES));
     }
     let started = tokio::select! {
         started = cluster.start() => started,
         () = stop.wait() => {
-            release(options, &system, &cluster).await;
+            remove_run_data(options, &system, &cluster).await;
             cluster.stop();
             output::note("stopped before the cluster was ready: nothing was recorded");
             return Ok(None);
@@ -210,7 +212,7 @@ pub(crate) async fn operate(
     if let Err(error) = started {
         let limits = resources::limits::check_files();
         resources::limits::hard_limit_warning().inspect(|warning| output::note(warning));
-        release(options, &system, &cluster).await;
+        remove_run_data(options, &system, &cluster).await;
         cluster.stop();
         limits.map_err(|limit| std::io::Error::other(format!("{limit}\n{error}")))?;
         logs::crashes::write_of_nodes(
@@ -223,23 +225,24 @@ pub(crate) async fn operate(
     let setting = Setting { options, chosen, run_folder };
     let (stop_watch, watch_stopped) = tokio::sync::oneshot::channel();
     let watch = (!spec.is_simulated()).then(|| tokio::spawn(cluster.clone().watch(watch_stopped)));
-    let mut recorded = record(setting, &system, &cluster, progress, stop.clone()).await;
+    let mut recorded =
+        run_recorded_phases(setting, &system, &cluster, progress, stop.clone()).await;
     drop(stop_watch);
     let was_disk_full = matches!(OptionFuture::from(watch).await, Some(Ok(true)));
     if let Ok(recorded) = &mut recorded {
         let full = "the disk with the results was full during the run";
         recorded.facts.harness_failures.extend(was_disk_full.then(|| full.to_owned()));
     }
-    if spec.hold && recorded.is_ok() && !stop.requested() {
+    if spec.hold && recorded.is_ok() && !stop.is_requested() {
         output::note(&format!(
             "the nodes keep running until Ctrl-C; to reach them, try: {} exec {} -- server ctl status",
             program::command(),
-            relative(run_folder.path())
+            relative_to_cwd(run_folder.path())
         ));
         stop.wait().await;
     }
     drop(live_run);
-    release(options, &system, &cluster).await;
+    remove_run_data(options, &system, &cluster).await;
     let crashes = tokio::task::spawn_blocking({
         let cluster = cluster.clone();
         move || cluster.stop_with_failures()
@@ -261,7 +264,7 @@ pub(crate) async fn operate(
         recorded.node_failures.clear();
         if let Some(crash) = std::mem::take(&mut recorded.facts.node_findings).pop() {
             let reason = "the harness was short of files, which may be the cause";
-            recorded.node_checks.push(checklist::unknown(checklist::CRASH, crash, reason));
+            recorded.node_checks.push(checklist::unknown_check(checklist::CRASH, crash, reason));
         }
         recorded.facts.harness_failures.insert(0, error.to_string());
     }
@@ -285,7 +288,7 @@ async fn conclude(
     mut recorded: Recorded,
     run_folder: &RunFolder,
 ) -> Finished {
-    let judged = judge(options, info, &mut recorded, &run_folder.path()).await;
+    let judged = check_recorded_data(options, info, &mut recorded, &run_folder.path()).await;
     publish(options, judged, run_folder)
 }
 
@@ -295,7 +298,7 @@ fn publish(options: &ResolvedRun, mut judged: Judged<'_>, run_folder: &RunFolder
     if let Err(error) = files::write_judged(&folder, &judged)
         .and_then(|_| detection::write(&folder, &judged.results))
     {
-        let reason = output::chain(&error);
+        let reason = output::format_error_chain(&error);
         output::note(&format!("error: {reason}"));
         let results = &mut judged.results;
         results.facts.harness_failures.push(reason);
@@ -308,7 +311,7 @@ fn publish(options: &ResolvedRun, mut judged: Judged<'_>, run_folder: &RunFolder
 }
 
 /// Removes the data of the run from a cluster that the harness does not run.
-pub async fn release(options: &ResolvedRun, system: &Arc<dyn System>, cluster: &Cluster) {
+pub async fn remove_run_data(options: &ResolvedRun, system: &Arc<dyn System>, cluster: &Cluster) {
     if options.adapter.as_ref().is_none_or(|adapter| adapter.external.is_none()) {
         return;
     }
@@ -329,7 +332,7 @@ fn disks(chosen: &ChosenPlatform, nodes: &[NodeId], root: &Path) -> Disks {
         (None, None) => Ok(Disks::none("this platform has no private mounts")),
     };
     let disks = created.unwrap_or_else(|error| Disks::none(error.to_string()));
-    if let Some(why) = disks.missing() {
+    if let Some(why) = disks.missing_reason() {
         output::note(&format!(
             "disk faults will be skipped: {why}\nhint: `{} doctor` shows how to enable them",
             program::command()
@@ -352,7 +355,7 @@ fn announce(
 }
 
 /// Phase 5: checks the recorded data.
-pub async fn judge<'a>(
+pub async fn check_recorded_data<'a>(
     options: &ResolvedRun,
     info: &'a RunInfo,
     recorded: &'a mut Recorded,
@@ -374,7 +377,11 @@ pub async fn judge<'a>(
     });
     checks.append(&mut recorded.node_checks);
     let Recorded { facts, events, faults, .. } = recorded;
-    analysis::judge(Some(folder), Recording::new(info, facts, events, faults), checks)
+    analysis::analyze_with_metrics(
+        Some(folder),
+        Recording::new(info, facts, events, faults),
+        checks,
+    )
 }
 
 fn print_results(options: &ResolvedRun, judged: &Judged<'_>, run_folder: &RunFolder) {
@@ -383,7 +390,7 @@ fn print_results(options: &ResolvedRun, judged: &Judged<'_>, run_folder: &RunFol
         output::result(&format!("{text}\n"));
     } else if !options.spec.quiet {
         let colour = terminal::Colour::for_stream(&std::io::stdout());
-        let path = relative(run_folder.file("report.html"));
+        let path = relative_to_cwd(run_folder.file("report.html"));
         let summary = terminal::summary_of(judged, &path, colour);
         let next = next_steps(options, judged.results.exit(), run_folder);
         let found = detection::describe_wrong_data(&run_folder.path());
@@ -394,7 +401,7 @@ fn print_results(options: &ResolvedRun, judged: &Judged<'_>, run_folder: &RunFol
 /// The lines that say what to do about a run that is invalid or unknown.
 fn next_steps(options: &ResolvedRun, exit: Exit, run_folder: &RunFolder) -> String {
     let command = command_line::program();
-    let run = program::quoted(std::ffi::OsStr::new(&relative(run_folder.path())));
+    let run = program::quoted(std::ffi::OsStr::new(&relative_to_cwd(run_folder.path())));
     let why = if options.spec.is_simulated() {
         format!("{command} why {run}  # find the deciding moment")
     } else {
@@ -416,7 +423,7 @@ fn next_steps(options: &ResolvedRun, exit: Exit, run_folder: &RunFolder) -> Stri
 }
 
 /// The path relative to the current directory, if it is below.
-pub fn relative(path: impl AsRef<Path>) -> String {
+pub fn relative_to_cwd(path: impl AsRef<Path>) -> String {
     let path = path.as_ref();
     let here = std::env::current_dir().unwrap_or_default();
     path.strip_prefix(&here).unwrap_or(path).display().to_string()
@@ -441,7 +448,7 @@ fn run_info(
     recorded[ADAPTER_FILE][SETTINGS] = Vec::from_iter(settings).join(",").into();
     let remarks = adapter_file.remarks();
     platform_notes.extend(remarks.clone());
-    if let Some(legend) = adapter_file.legend() {
+    if let Some(legend) = adapter_file.services_text() {
         recorded[ADAPTER_FILE][SERVICES] = legend.into();
     }
     if !adapter_file.limits().is_empty() {
@@ -463,7 +470,7 @@ fn run_info(
         system: options.system.name.to_owned(),
         nodes: spec.nodes,
         seed: options.seed,
-        command: command_line::command(options.seed),
+        command: command_line::repeat_command(options.seed),
         platform: platform.to_owned(),
         platform_notes,
         setup: options.setup.as_ref().map(ToString::to_string),

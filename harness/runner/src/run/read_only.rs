@@ -14,7 +14,7 @@ use workloads::workload::Workload;
 const DROPPED_MAX: usize = 200;
 
 /// The reason why this run can have no read-only nodes, if there is one.
-pub fn refusal(adapter_file: &Adapter, workload: &Workload) -> Option<&'static str> {
+pub fn refusal_reason(adapter_file: &Adapter, workload: &Workload) -> Option<&'static str> {
     if adapter_file.follows_leader() {
         return Some("the clients of this system follow the leader, so none stays with one node");
     }

@@ -30,7 +30,7 @@ pub fn run(options: ResolvedRun) -> anyhow::Result<Option<Finished>> {
     let chosen = enter_platform(&options)?;
     super::process::overtime::measure();
     log_to_stderr();
-    Ok(runtime()?.block_on(crate::run::make(options, chosen))?)
+    Ok(runtime()?.block_on(crate::run::execute_real_run(options, chosen))?)
 }
 
 /// Executes the part of a run that happens inside of a simulation.
@@ -53,13 +53,13 @@ pub fn enter_platform(options: &ResolvedRun) -> anyhow::Result<ChosenPlatform> {
     inherited::remove_proxies();
     let capabilities = platform::probe()?;
     let chosen = platform::choose(options.spec.platform, options.spec.fabric, &capabilities)?;
-    let sets_clocks = options.needs(Requirement::Clock)
+    let sets_clocks = options.has_requirement(Requirement::Clock)
         && is_there(Capability::Clocks, "clock faults", &capabilities);
     Ok(match chosen {
         Chosen::Namespaces { fabric, why } => {
             let entered = enter_namespaces(&options.spec)?;
             let mut platform = Namespaces::with_hosts(
-                adapter_file.hosts().unwrap_or(&Hosts::usual(options.spec.nodes)),
+                adapter_file.hosts().unwrap_or(&Hosts::with_default_addresses(options.spec.nodes)),
                 fabric,
             )?;
             if sets_clocks {
@@ -80,7 +80,7 @@ pub fn enter_platform(options: &ResolvedRun) -> anyhow::Result<ChosenPlatform> {
             // Disks need mounts of their own, but no network.
             let has_mounts = options.has_disks()
                 && options.spec.platform == platform::PlatformChoice::Auto
-                && capabilities.missing(Capability::Mounts).is_none();
+                && capabilities.missing_reason(Capability::Mounts).is_none();
             let namespaces = has_mounts.then(|| enter_namespaces(&options.spec)).transpose()?;
             let mut platform = Loopback::new(options.spec.nodes)?;
             if sets_clocks {
@@ -106,7 +106,7 @@ fn enter_namespaces(spec: &crate::run::RunSpec) -> anyhow::Result<Entered> {
 /// Whether the machine has a capability. Prints a warning if faults of the run need it and it is
 /// missing.
 fn is_there(capability: Capability, faults: &str, capabilities: &Capabilities) -> bool {
-    let Some(reason) = capabilities.missing(capability) else { return true };
+    let Some(reason) = capabilities.missing_reason(capability) else { return true };
     output::note(&format!(
         "warning: {faults} will be skipped: {} missing ({reason})\nhint: {}",
         capability.name(),

@@ -23,7 +23,7 @@ pub(super) mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use check::promise::Part;
-use report::operations::{TimedOperation, pair};
+use report::operations::{TimedOperation, pair_events};
 use workloads::history::{Event, EventKind, Value};
 use workloads::workload::{Interface, Workload};
 
@@ -162,15 +162,15 @@ impl<'a> Visibility<'a> {
         is_in_real_time: bool,
         events: &'a [Event],
     ) -> Option<Visibility<'a>> {
-        let operations = pair(events);
+        let operations = pair_events(events);
         // A scan shows the state itself, and needs no old revisions.
         let has_scans =
             interface == Interface::Watch && operations.iter().any(|it| it.invocation.f == "scan");
         let kind =
             if has_scans { ObjectKind::Register } else { ObjectKind::of_interface(interface)? };
         let objects = match kind {
-            ObjectKind::Messages => messages::objects(interface, &operations),
-            _ => accesses::objects(interface, &operations),
+            ObjectKind::Messages => messages::accesses_by_object(interface, &operations),
+            _ => accesses::accesses_by_object(interface, &operations),
         };
         Some(Visibility { kind, is_in_real_time, objects })
     }
@@ -179,7 +179,7 @@ impl<'a> Visibility<'a> {
     pub(crate) fn behind_reads(&self) -> Vec<BehindRead<'a>> {
         let of_object = |object: &ObjectHistory<'a>| {
             let index = ReadIndex::new(self.kind, object);
-            Vec::from_iter(object.reads.iter().filter_map(|read| index.behind(read)))
+            Vec::from_iter(object.reads.iter().filter_map(|read| index.as_behind_read(read)))
         };
         let mut all = Vec::from_iter(self.objects.values().flat_map(of_object));
         all.sort_by_key(|it| it.read.invocation.index);

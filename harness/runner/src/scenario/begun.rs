@@ -37,8 +37,8 @@ impl BegunStep {
     /// A step with the same kind of fault that waits neither for an event nor for another step.
     pub fn timed(&self) -> Step {
         match self.step.spec() {
-            Ok(fault) if fault.independent() != fault => {
-                Step { at: self.time, seed: None, ..self.step.with_fault(&fault.independent()) }
+            Ok(fault) if fault.without_trigger() != fault => {
+                Step { at: self.time, seed: None, ..self.step.with_fault(&fault.without_trigger()) }
             }
             _ => Step { at: self.time, ..self.step.clone() },
         }

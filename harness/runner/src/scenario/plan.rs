@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nemesis::fault::{ClusterShape, Fault, FaultKind, UnknownFault, fault_kind};
-use nemesis::faults::{names_same, strike};
+use nemesis::faults::{event_triggered_fault, names_same};
 use nemesis::plan::PlannedFault;
 use nemesis::spec::{FaultSpec, known_variants};
 use rand::RngExt;
@@ -86,7 +86,8 @@ pub fn planned(steps: &[Step], setting: &Setting) -> Result<Vec<PlannedFault>, S
         let (own, drawn): (u64, u64) = (rng.random(), rng.random());
         let kind = fault_kind(&step.fault).map_err(|source| StepError::Kind { number, source })?;
         let overlaps = |other: &PlannedFault| {
-            let has_fixed_time = || strike(other).is_none() && !names_same(&other.fault.variant());
+            let has_fixed_time =
+                || event_triggered_fault(other).is_none() && !names_same(&other.fault.variant());
             other.kind == kind
                 && other.stop > step.at
                 && has_fixed_time()
@@ -124,7 +125,7 @@ fn variant(
     cluster: ClusterShape,
     drawn: u64,
 ) -> Result<Arc<dyn Fault>, StepError> {
-    let fault = step.spec().and_then(|spec| spec.fault(cluster, drawn)).ok();
+    let fault = step.spec().and_then(|spec| spec.resolve_fault(cluster, drawn)).ok();
     fault.filter(|_| number > 1 || !step.names_same()).ok_or_else(|| StepError::Variant {
         number,
         fault: step.fault.clone(),

@@ -25,7 +25,7 @@ use platform::NodeId;
 use super::assertion_pipe::AssertionPipe;
 use super::assertions::{self, FILE_VARIABLE, FOLDER_VARIABLE, LIBRARY_VARIABLE};
 use super::stop_requests::StopRequests;
-use crate::seed::stream;
+use crate::seed::stream_seed;
 use crate::{Adapter, SystemOptions};
 
 const SCRIPTS: &str = "scripts.sdk";
@@ -172,7 +172,7 @@ impl Channels {
             .create(true)
             .truncate(false)
             .open(self.folder(node).join(&random))?;
-        state.write_all(&stream(self.seed, program).to_le_bytes())?;
+        state.write_all(&stream_seed(self.seed, program).to_le_bytes())?;
         state.set_permissions(Permissions::from_mode(0o666))?;
         let path = format!("{CHANNELS}/{channel}.sdk");
         Ok(vec![

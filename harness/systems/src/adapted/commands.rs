@@ -31,7 +31,7 @@ impl Commands {
         Commands { adapter, options, nodes: Mutex::default() }
     }
 
-    pub(super) fn scope(&self, nodes: &Addresses) -> Scope<'_> {
+    pub(super) fn template_scope(&self, nodes: &Addresses) -> Scope<'_> {
         Scope::new(&self.adapter).of_run(&self.options).with_peers(nodes)
     }
 
@@ -50,21 +50,21 @@ impl Commands {
             let node = first.or_else(|| NodeId::try_from(container.clone()).ok());
             let node = node
                 .ok_or_else(|| format!("{field}: {container:?} is neither a service nor a node"))?;
-            let argv = scope.command(field, words).map_err(|mistake| mistake.to_string())?;
+            let argv = scope.render_command(field, words).map_err(|mistake| mistake.to_string())?;
             return self.run_in(node, field, argv, timeout).await;
         }
-        let argv = scope.command(field, command).map_err(|mistake| mistake.to_string())?;
+        let argv = scope.render_command(field, command).map_err(|mistake| mistake.to_string())?;
         let nodes = Vec::from_iter(self.nodes.lock().keys().copied());
         let owners = Owners::new(self.options.folder.as_deref(), nodes.into_iter(), scope.node());
-        let argv = Vec::from_iter(argv.iter().map(|argument| owners.redirect(argument)));
+        let argv = Vec::from_iter(argv.iter().map(|argument| owners.rewrite_tmp_paths(argument)));
         let program = argv.first().cloned().unwrap_or_default();
         let argv = self
             .adapter
-            .placed(argv, self.options.folder.as_deref())
+            .host_command(argv, self.options.folder.as_deref())
             .map_err(|error| format!("{field}: {error}"))?;
         let running = tokio::task::spawn_blocking(move || short_command::run(&argv, timeout));
         match running.await.unwrap_or_else(|error| Err(error.into())) {
-            Ok(finished) => finished.success().map_err(|reason| format!("{field} {reason}")),
+            Ok(finished) => finished.into_stdout().map_err(|reason| format!("{field} {reason}")),
             Err(error) => Err(format!("{field}: run {program}: {error}")),
         }
     }
@@ -78,7 +78,9 @@ impl Commands {
         timeout: Duration,
     ) -> Result<String, String> {
         match tokio::time::timeout(timeout, live::run(node, &LiveCommand::new(argv))).await {
-            Ok(Ok(ended)) => live::success(ended).map_err(|reason| format!("{field} {reason}")),
+            Ok(Ok(ended)) => {
+                live::stdout_or_error(ended).map_err(|reason| format!("{field} {reason}"))
+            }
             Ok(Err(reason)) => Err(format!("{field}: {reason}")),
             Err(_) => Err(format!("{field} did not end within {timeout:.1?}")),
         }
@@ -98,11 +100,11 @@ impl Commands {
             return wire.run_command(&CommandCall { timeout, ..call.clone() }).await;
         }
         let named = |node| call.nodes.get(&node).map(|&address| peer(node, address));
-        let scope = self.scope(&call.nodes).with("target", named(call.target));
+        let scope = self.template_scope(&call.nodes).with("target", named(call.target));
         let scope = scope.with("leader", call.leader.and_then(named));
         let field = format!("fault[{index}].run");
         if call.leader.is_none()
-            && let Err(mistake) = scope.command(&field, &fault.run)
+            && let Err(mistake) = scope.render_command(&field, &fault.run)
         {
             return Err(format!("no node leads ({mistake})"));
         }
@@ -122,6 +124,7 @@ impl Commands {
         let nodes = self.nodes.lock().clone();
         let found = nodes.iter().find(|(_, known)| **known == address);
         let (&node, _) = found.ok_or_else(|| format!("{field}: {address} is not a node"))?;
-        self.run(self.scope(&nodes).at(node, address), field, command, timeout).await
+        self.run(self.template_scope(&nodes).with_node(node, address), field, command, timeout)
+            .await
     }
 }

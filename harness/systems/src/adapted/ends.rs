@@ -63,7 +63,7 @@ impl Adapter {
                 {
                     return Some(format!("its peer {node} has not"));
                 }
-                match live::ask(node, &LiveCommand::resolved_addresses()).await {
+                match live::ask_agent(node, &LiveCommand::resolved_addresses()).await {
                     Some(lines) if lines.lines().any(is_own) => {
                         return Some(format!("{name} has looked up its name"));
                     }

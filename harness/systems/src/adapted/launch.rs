@@ -96,7 +96,7 @@ impl Launcher {
         files
     }
 
-    pub(super) fn upgrade(&self, node: NodeId, programs: &Path) {
+    pub(super) fn set_upgraded_programs(&self, node: NodeId, programs: &Path) {
         self.upgrades.lock().insert(node, programs.to_owned());
     }
 
@@ -108,7 +108,7 @@ impl Launcher {
         context: &NodeContext,
         protocol: serde_json::Value,
     ) -> io::Result<Launch> {
-        let starts = self.starts.count(context.node);
+        let starts = self.starts.record_start(context.node);
         let service = adapter.service_of(context.node)?;
         let node = &service.section;
         let is_first = self.started.lock().insert(context.node)
@@ -137,11 +137,12 @@ impl Launcher {
             ("start", &node.start)
         };
         let field = &format!("{}.{field}", service.field);
-        let argv = scope.command(field, command)?;
-        let mut environment = scope.environment(&format!("{}.env", service.field), &node.env)?;
+        let argv = scope.render_command(field, command)?;
+        let mut environment =
+            scope.render_environment(&format!("{}.env", service.field), &node.env)?;
         let files = files(adapter, service, &scope, &own.data)?;
         let mut migrate = match adapter.upgrade.as_ref().filter(|_| upgrade.is_some()) {
-            Some(section) => scope.command("upgrade.migrate", &section.migrate)?,
+            Some(section) => scope.render_command("upgrade.migrate", &section.migrate)?,
             None => Vec::new(),
         };
         let marker = context.log.with_file_name(MIGRATED);
@@ -192,9 +193,9 @@ impl Launcher {
         let files = files.into_iter().map(|file| file.placed(&mut stage, &volumes, &texts));
         let files = files.collect::<io::Result<_>>()?;
         if !migrate.is_empty() {
-            migrate = stage.container.command(migrate);
+            migrate = stage.container.host_command(migrate);
         }
-        let argv = after_migration(migrate, &marker, stage.container.command(argv));
+        let argv = after_migration(migrate, &marker, stage.container.host_command(argv));
         Ok(Launch {
             files,
             volumes: Some(volumes),
@@ -262,7 +263,7 @@ impl Launcher {
         let mut roots = self.roots.lock();
         let folder = data.join(volumes::ROOT);
         if let Some(known) = roots.get(image.digest()) {
-            return Ok(known.at(folder));
+            return Ok(known.with_folder(folder));
         }
         let root = DiskRoot::new(image, folder)?;
         roots.insert(image.digest().to_owned(), root.clone());
@@ -279,7 +280,7 @@ fn files(
     let mut files = Vec::new();
     for (index, file) in service.section.files.iter().enumerate() {
         let field = format!("{}.files[{index}]", service.field);
-        if !scope.holds(&field, file.condition.as_deref())? {
+        if !scope.condition_holds(&field, file.condition.as_deref())? {
             continue;
         }
         let path = PathBuf::from(scope.text(&format!("{field}.path"), &file.path)?);
@@ -366,7 +367,7 @@ impl NodeFile {
     /// with the machine, that is a file in the folder `texts`, which the container copies when it starts.
     fn placed(self, stage: &mut Stage, volumes: &Volumes, texts: &Path) -> io::Result<NodeFile> {
         let inside = normalized(&self.path)?;
-        if stage.container.shares(&inside) && !volumes.contain(&inside) {
+        if stage.container.is_shared_path(&inside) && !volumes.contains_path(&inside) {
             return Ok(self);
         }
         if Container::is_of_kernel(&inside) {

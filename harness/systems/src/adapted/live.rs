@@ -66,13 +66,13 @@ pub(crate) async fn run(node: NodeId, command: &LiveCommand) -> Result<Ended, No
 }
 
 /// The answer to a question for the agent itself; none if its container does not run.
-pub(crate) async fn ask(node: NodeId, question: &LiveCommand) -> Option<String> {
+pub(crate) async fn ask_agent(node: NodeId, question: &LiveCommand) -> Option<String> {
     let ended = tokio::time::timeout(AGENT_TIMEOUT, run(node, question)).await.ok()?.ok()?;
     Some(ended.stdout)
 }
 
 /// The stdout of a command that succeeded. The error has its status and its last output.
-pub(crate) fn success(ended: Ended) -> Result<String, String> {
+pub(crate) fn stdout_or_error(ended: Ended) -> Result<String, String> {
     if ended.status == 0 {
         return Ok(ended.stdout);
     }

@@ -184,14 +184,14 @@ impl Nodes for AdaptedSystem {
 
     fn upgrade(&self, node: NodeId, programs: &Path) {
         if let Origin::Launched(launcher) = &self.origin {
-            launcher.upgrade(node, programs);
+            launcher.set_upgraded_programs(node, programs);
         }
     }
 
     fn initialize(&self, nodes: &Addresses) -> BoxFuture<'_, Result<(), String>> {
         self.commands.nodes.lock().clone_from(nodes);
         let told_wire = self.wire.initialize(nodes);
-        let scope = self.commands.scope(nodes);
+        let scope = self.commands.template_scope(nodes);
         Box::pin(async move {
             told_wire.await?;
             let init = &self.adapter.cluster.init;
@@ -229,7 +229,7 @@ impl Nodes for AdaptedSystem {
     }
 
     fn says_it_leads(&self, node: NodeId, address: SocketAddr) -> BoxFuture<'_, bool> {
-        Box::pin(self.commands.leads(node, address))
+        Box::pin(self.commands.is_leader(node, address))
     }
 
     fn post_start(
@@ -272,7 +272,7 @@ impl Nodes for AdaptedSystem {
 
     fn form(&self, nodes: &Addresses) -> BoxFuture<'_, Result<(), String>> {
         match self.tenancy() {
-            Some(tenancy) => Box::pin(tenancy.adopt(self.wire.as_ref(), nodes.clone())),
+            Some(tenancy) => Box::pin(tenancy.set_up(self.wire.as_ref(), nodes.clone())),
             None => self.wire.form(nodes),
         }
     }
@@ -370,7 +370,7 @@ impl System for AdaptedSystem {
         let command = &self.adapter.cluster.after_heal;
         Box::pin(async move {
             self.commands
-                .run(self.commands.scope(&nodes), "cluster.after-heal", command, timeout)
+                .run(self.commands.template_scope(&nodes), "cluster.after-heal", command, timeout)
                 .await
                 .map(drop)
         })
@@ -390,7 +390,7 @@ impl System for AdaptedSystem {
 
     fn release(&self, nodes: &Addresses) -> BoxFuture<'_, Result<(), String>> {
         match self.tenancy() {
-            Some(tenancy) => Box::pin(tenancy.release(self.wire.as_ref(), nodes.clone())),
+            Some(tenancy) => Box::pin(tenancy.remove_run_data(self.wire.as_ref(), nodes.clone())),
             None => self.wire.release(nodes),
         }
     }

@@ -54,8 +54,11 @@ impl AdapterAdmin {
         let found = commands.iter().find(|(other, command)| *other == name && !command.is_empty());
         let (_, command) = found.ok_or_else(|| format!("[operators] has no command `{name}`"))?;
         let named = |node| nodes.get(&node).map(|&address| peer(node, address));
-        let scope =
-            self.commands.scope(nodes).with("leader", named(leader)).with("target", named(target));
+        let scope = self
+            .commands
+            .template_scope(nodes)
+            .with("leader", named(leader))
+            .with("target", named(target));
         self.commands.run(scope, &format!("operators.{name}"), command, self.timeout(timeout)).await
     }
 

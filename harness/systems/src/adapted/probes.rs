@@ -20,7 +20,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 impl Commands {
     fn scope_of(&self, service: &ServiceSection, node: NodeId, address: SocketAddr) -> Scope<'_> {
         let nodes = self.nodes.lock().clone();
-        self.scope(&nodes).at(node, address).in_service(service, node)
+        self.template_scope(&nodes).with_node(node, address).in_service(service, node)
     }
 
     /// Runs a command in the container of a node, or on the machine if it has none.
@@ -38,7 +38,7 @@ impl Commands {
         if service.section.image.is_none() {
             return self.run(scope, &field, command, timeout).await.map(drop);
         }
-        let argv = scope.command(&field, command).map_err(|mistake| mistake.to_string())?;
+        let argv = scope.render_command(&field, command).map_err(|mistake| mistake.to_string())?;
         self.run_in(node, &field, argv, timeout).await.map(drop)
     }
 
@@ -65,7 +65,7 @@ impl Commands {
         self.probe(node, address, "ready", &command, timeout).await
     }
 
-    pub(super) async fn leads(&self, node: NodeId, address: SocketAddr) -> bool {
+    pub(super) async fn is_leader(&self, node: NodeId, address: SocketAddr) -> bool {
         let command =
             self.adapter.service_of(node).map_or(&[][..], |service| &service.section.leads);
         !command.is_empty()
@@ -82,7 +82,7 @@ impl Commands {
             live::await_agent(node).await;
             let ended = live::run(node, &command).await;
             let ended = ended.map_err(|reason| format!("{field}: {reason}"))?;
-            live::success(ended).map_err(|reason| format!("{field} {reason}"))?;
+            live::stdout_or_error(ended).map_err(|reason| format!("{field} {reason}"))?;
         }
         Ok(())
     }
@@ -94,8 +94,9 @@ impl Commands {
         field: &str,
         hook: &Hook,
     ) -> std::io::Result<LiveCommand> {
-        let mut command = LiveCommand::new(scope.command(&format!("{field}.run"), &hook.run)?);
-        command.environment.extend(scope.environment(&format!("{field}.env"), &hook.env)?);
+        let mut command =
+            LiveCommand::new(scope.render_command(&format!("{field}.run"), &hook.run)?);
+        command.environment.extend(scope.render_environment(&format!("{field}.env"), &hook.env)?);
         command.working_folder.clone_from(&hook.working_folder);
         Ok(match self.adapter.image_of(service)?.zip(hook.user.as_ref()) {
             Some((image, user)) => command.as_user(&image, user)?,

@@ -45,7 +45,7 @@ impl Tenancy {
     pub(super) fn new(adapter: &Adapter, options: &SystemOptions) -> Tenancy {
         let is_shared = adapter.protocol().is_some_and(|name| SHARED.contains(&name));
         Tenancy {
-            space: Access::of(options).space().map(str::to_owned),
+            space: Access::of(options).namespace().map(str::to_owned),
             keys_of: is_shared.then(|| options.cluster.clone()),
             is_adopted: AtomicBool::new(false),
         }
@@ -65,7 +65,7 @@ impl Tenancy {
     }
 
     /// Creates what the run needs, and says what was found.
-    pub(super) async fn adopt(
+    pub(super) async fn set_up(
         &self,
         wire: &dyn System,
         nodes: BTreeMap<NodeId, SocketAddr>,
@@ -86,7 +86,7 @@ impl Tenancy {
     }
 
     /// Removes the data of the run.
-    pub(super) async fn release(
+    pub(super) async fn remove_run_data(
         &self,
         wire: &dyn System,
         nodes: BTreeMap<NodeId, SocketAddr>,

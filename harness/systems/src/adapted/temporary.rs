@@ -33,7 +33,7 @@ impl Owners {
 
     /// Replaces each path in an entry of /tmp that the machine lacks, if the concerned node has that
     /// entry, or else exactly one node.
-    pub(crate) fn redirect(&self, text: &str) -> String {
+    pub(crate) fn rewrite_tmp_paths(&self, text: &str) -> String {
         let is_of_path = |letter: char| letter.is_alphanumeric() || "/._+-".contains(letter);
         let parts = text.split_inclusive(|letter| !is_of_path(letter)).map(|part| {
             let word = part.trim_end_matches(|letter| !is_of_path(letter));
@@ -74,7 +74,7 @@ mod tests {
         }
         let redirected = |concerned: Option<NodeId>, text: &str| {
             let owners = Owners::new(Some(run.path()), [1, 2].map(NodeId).into_iter(), concerned);
-            owners.redirect(text).replace(&format!("{}/nodes", run.path().display()), "/N")
+            owners.rewrite_tmp_paths(text).replace(&format!("{}/nodes", run.path().display()), "/N")
         };
         let text = "a=/tmp/of-all-nodes/x unix:///tmp/of-n2 /tmp/of-none /var/tmp/of-n2 /tmp";
         let rest = "unix:///N/n2/tmp/of-n2 /tmp/of-none /var/tmp/of-n2 /tmp";

@@ -162,7 +162,7 @@ impl Volumes {
     }
 
     /// Whether a path of the container is in one of the volumes.
-    pub(super) fn contain(&self, inside: &Path) -> bool {
+    pub(super) fn contains_path(&self, inside: &Path) -> bool {
         self.all.iter().any(|volume| inside.starts_with(&volume.bind.inside))
     }
 

@@ -37,7 +37,7 @@ impl Stage {
     }
 
     fn has_program(&self, program: &str) -> bool {
-        self.image.has_program(program) || self.container.shares(program.as_ref())
+        self.image.has_program(program) || self.container.is_shared_path(program.as_ref())
     }
 
     /// Refuses a command whose program the container lacks.
@@ -191,7 +191,11 @@ impl Adapter {
     /// The command of this machine that runs a command such as `cluster.init`. That runs in the first image of
     /// the nodes that has the program, unless the program is that of the client. Otherwise it runs where
     /// the client does.
-    pub(crate) fn placed(&self, argv: Vec<String>, run: Option<&Path>) -> io::Result<Vec<String>> {
+    pub(crate) fn host_command(
+        &self,
+        argv: Vec<String>,
+        run: Option<&Path>,
+    ) -> io::Result<Vec<String>> {
         let Some(program) = argv.first() else { return Ok(argv) };
         let is_of_client =
             matches!(self.client.run.first(), Some(Argument::One(own)) if own == program);
@@ -201,7 +205,7 @@ impl Adapter {
             of_nodes = of_nodes.or(stage.filter(|stage| stage.image.has_program(program)));
         }
         Ok(match of_nodes.or(self.client_stage(run)?) {
-            Some(stage) => stage.container.command(argv),
+            Some(stage) => stage.container.host_command(argv),
             None => argv,
         })
     }

@@ -34,7 +34,7 @@ pub(super) fn require(holds: bool, field: &str, reason: &str) -> Result<(), Mist
     if holds { Ok(()) } else { Err(Mistake::new(field, reason)) }
 }
 
-pub(super) fn unknown<'a>(
+pub(super) fn unknown_name_mistake<'a>(
     field: String,
     name: &str,
     known: impl IntoIterator<Item = &'a str>,
@@ -55,11 +55,11 @@ pub(super) fn check(adapter: &Adapter) -> Result<(), Mistake> {
         let field = format!("hunt.options.{name}");
         require(!values.is_empty(), &field, "the list is empty")?;
         if !RUN_OPTIONS.contains(&name.as_str()) {
-            return Err(unknown(field, name, RUN_OPTIONS));
+            return Err(unknown_name_mistake(field, name, RUN_OPTIONS));
         }
     }
     if let Some((name, _)) = adapter.options.iter().find(|(name, _)| !RUN_OPTIONS.contains(name)) {
-        return Err(unknown(format!("options.{name}"), name, RUN_OPTIONS));
+        return Err(unknown_name_mistake(format!("options.{name}"), name, RUN_OPTIONS));
     }
     for service in adapter.declared_services().iter().filter(|it| !it.is_of_node_section()) {
         let field = format!("{}.wait-for-first", service.field);
@@ -117,7 +117,7 @@ fn client(adapter: &Adapter) -> Result<(), Mistake> {
     )?;
     match protocol::protocol(name) {
         Some(_) => Ok(()),
-        None => Err(unknown("client.protocol".to_owned(), name, protocol::names())),
+        None => Err(unknown_name_mistake("client.protocol".to_owned(), name, protocol::names())),
     }
 }
 
@@ -147,7 +147,7 @@ fn settings(adapter: &Adapter) -> Result<(), Mistake> {
             "a value cannot contain a comma, because commas separate settings",
         )?;
         if let Some(drawn) = setting.hunt.iter().find(|drawn| !values.contains(&drawn.as_str())) {
-            return Err(unknown(format!("{field}.hunt"), drawn, values));
+            return Err(unknown_name_mistake(format!("{field}.hunt"), drawn, values));
         }
     }
     Ok(())
@@ -203,7 +203,7 @@ fn faults(adapter: &Adapter) -> Result<(), Mistake> {
         if fault.protocol && !known.contains(&name.as_str()) {
             let reason = "the client has no administrative commands; give the command as `run`";
             require(!known.is_empty(), &format!("{field}.protocol"), reason)?;
-            return Err(unknown(format!("{field}.name"), name, known.iter().copied()));
+            return Err(unknown_name_mistake(format!("{field}.name"), name, known.iter().copied()));
         }
     }
     Ok(())
@@ -220,7 +220,7 @@ pub(super) fn workloads(adapter: &Adapter) -> Result<(), Mistake> {
         // A running cluster offers all workloads of its protocol, whatever the file lists.
         let is_ignored = adapter.ignores_list() && workloads::registry::workload(name).is_some();
         if !possible.contains(&name.as_str()) && !is_ignored {
-            return Err(unknown(field, name, possible));
+            return Err(unknown_name_mistake(field, name, possible));
         }
     }
     for (name, property) in &adapter.promises {

@@ -75,7 +75,7 @@ impl Adapter {
             container
                 .hosts
                 .extend(hosts.get(node.0).map(|own| format!("{}\t{}", own.address, own.name)));
-            container.resolve(&self.seen_by(service, hosts));
+            container.enable_dns(&self.seen_by(service, hosts));
         }
     }
 

@@ -16,7 +16,7 @@ impl Mistake {
     }
 
     /// The mistake with the line of its field in the text of the file, or that of the closest table.
-    pub(super) fn located(&self, text: &str) -> String {
+    pub(super) fn message_with_line(&self, text: &str) -> String {
         match offset(&self.field, text) {
             Some(offset) => format!("line {}, {self}", text[..offset].matches('\n').count() + 1),
             None => self.to_string(),

@@ -228,7 +228,9 @@ impl Adapter {
         adapter
             .complete(origin)
             .and_then(|()| field_check::without_effect(&adapter, text))
-            .map_err(|mistake| malformed(mistake.located(if is_translated { "" } else { text })))?;
+            .map_err(|mistake| {
+                malformed(mistake.message_with_line(if is_translated { "" } else { text }))
+            })?;
         Ok(adapter)
     }
 
@@ -379,7 +381,9 @@ impl Adapter {
         let fits = move |workload: &&Workload| {
             wire.is_none_or(|wire| wire.interfaces.contains(&workload.interface))
         };
-        registry::all().filter(fits).chain(self.facts.workloads.iter().map(|own| own.workload))
+        registry::all_workloads()
+            .filter(fits)
+            .chain(self.facts.workloads.iter().map(|own| own.workload))
     }
 
     /// Whether the system offers all workloads of its protocol.

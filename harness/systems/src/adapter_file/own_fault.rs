@@ -48,8 +48,9 @@ pub(super) fn all(adapter: &Adapter) -> Result<Vec<OwnFault>, Mistake> {
         } else {
             OwnFault::from(FaultCommand {
                 name: fault.name.clone(),
-                install: scope.command(&format!("fault[{index}].install"), &fault.install)?,
-                heal: scope.command(&format!("fault[{index}].heal"), &fault.heal)?,
+                install: scope
+                    .render_command(&format!("fault[{index}].install"), &fault.install)?,
+                heal: scope.render_command(&format!("fault[{index}].heal"), &fault.heal)?,
             })
         };
         Ok(OwnFault { works_simulated: fault.simulated.or(own.works_simulated), ..own })

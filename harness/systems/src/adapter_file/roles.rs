@@ -87,7 +87,7 @@ impl Adapter {
     }
 
     /// A sentence for each thing that is assumed about a service, with the field that overrules it.
-    pub fn roles(&self) -> Vec<String> {
+    pub fn describe_roles(&self) -> Vec<String> {
         let services =
             self.declared_services().iter().filter(|service| !service.is_of_node_section());
         let mut sentences = Vec::from_iter(services.flat_map(|service| self.role(service)));
@@ -163,7 +163,8 @@ impl Adapter {
                 sentences.push(guess(&role, &format!("not-data = [{:?}]", mount.path)));
             }
         }
-        let sharers = Vec::from_iter(storage.machine_of(service).iter().map(ToString::to_string));
+        let sharers =
+            Vec::from_iter(storage.nodes_sharing_disk(service).iter().map(ToString::to_string));
         if !sharers.is_empty() {
             sentences.push(format!(
                 "{name} shares a volume, so a disk fault hits {} together",

@@ -217,7 +217,7 @@ impl<'a> Scope<'a> {
     }
 
     /// Adds the name and the address of a node.
-    pub(crate) fn at(self, node: NodeId, address: SocketAddr) -> Scope<'a> {
+    pub(crate) fn with_node(self, node: NodeId, address: SocketAddr) -> Scope<'a> {
         let peer = peer(node, address);
         let fields = peer.as_object().into_iter().flatten();
         fields.fold(self, |scope, (name, value)| scope.with(name, value))
@@ -227,7 +227,7 @@ impl<'a> Scope<'a> {
     pub(crate) fn of_start(self, context: &NodeContext, is_first: bool) -> Scope<'a> {
         let others = context.peers.iter().filter(|(node, _)| **node != context.node);
         let others: Vec<_> = others.map(|(&node, &address)| peer(node, address)).collect();
-        self.at(context.node, context.listen)
+        self.with_node(context.node, context.listen)
             .with_peers(&context.peers)
             .with("others", others)
             .with("data", text_of(&context.data))
@@ -236,7 +236,7 @@ impl<'a> Scope<'a> {
             .with("first", is_first)
     }
 
-    /// The node of [`Scope::at`].
+    /// The node of [`Scope::with_node`].
     pub(crate) fn node(&self) -> Option<NodeId> {
         let number = self.variables.get("number")?.as_usize()?;
         number.try_into().ok().map(NodeId)
@@ -292,19 +292,27 @@ impl<'a> Scope<'a> {
     }
 
     /// Whether the `if` of the table `field` holds; a table without one always does.
-    pub(crate) fn holds(&self, field: &str, condition: Option<&str>) -> Result<bool, Mistake> {
+    pub(crate) fn condition_holds(
+        &self,
+        field: &str,
+        condition: Option<&str>,
+    ) -> Result<bool, Mistake> {
         let Some(condition) = condition else { return Ok(true) };
         Ok(self.evaluate(&format!("{field}.if"), condition)?.is_true())
     }
 
     /// Renders a command. Each template gives one argument, whatever its values hold.
-    pub(crate) fn command(&self, field: &str, words: &[Argument]) -> Result<Vec<String>, Mistake> {
+    pub(crate) fn render_command(
+        &self,
+        field: &str,
+        words: &[Argument],
+    ) -> Result<Vec<String>, Mistake> {
         let mut argv = Vec::new();
         self.add_arguments(field, words, &mut argv)?;
         Ok(argv)
     }
 
-    pub(crate) fn environment(
+    pub(crate) fn render_environment(
         &self,
         field: &str,
         variables: &BTreeMap<String, Scalar>,
@@ -341,7 +349,7 @@ impl<'a> Scope<'a> {
 
     fn add_group(&self, field: &str, group: &Group, argv: &mut Vec<String>) -> Result<(), Mistake> {
         let mut add = |scope: &Scope<'_>| {
-            if !scope.holds(field, group.condition.as_deref())? {
+            if !scope.condition_holds(field, group.condition.as_deref())? {
                 return Ok(());
             }
             scope.add_arguments(&format!("{field}.args"), &group.args, argv)

@@ -6,11 +6,11 @@ use std::path::{Component, Path};
 
 use images::Container;
 
-use super::field_check::{require, unknown};
+use super::field_check::{require, unknown_name_mistake};
 use super::hosts::HOST_GATEWAY;
 use super::mistake::Mistake;
 use super::sections::{MayFinish, Mount, Node};
-use super::services::{ServiceSection, signal};
+use super::services::{ServiceSection, parse_signal};
 use super::{Adapter, Syntax};
 use crate::service::{Condition, Exposure};
 
@@ -127,9 +127,13 @@ fn container(
     section.ulimits.check().map_err(|reason| Mistake::new(format!("{field}.ulimits"), reason))?;
     let mut dropped = section.drop_capabilities.iter();
     if let Some(name) = dropped.find(|name| Container::capabilities().all(|own| own != *name)) {
-        return Err(unknown(format!("{field}.drop-capabilities"), name, Container::capabilities()));
+        return Err(unknown_name_mistake(
+            format!("{field}.drop-capabilities"),
+            name,
+            Container::capabilities(),
+        ));
     }
-    let is_signal = section.stop_signal.as_deref().is_none_or(|name| signal(name).is_some());
+    let is_signal = section.stop_signal.as_deref().is_none_or(|name| parse_signal(name).is_some());
     require(is_signal, &format!("{field}.stop-signal"), "expected a signal such as SIGINT")
 }
 
@@ -222,16 +226,16 @@ fn place_among_others(adapter: &Adapter, service: &ServiceSection) -> Result<(),
     )?;
     let words = || Exposure::ALL.into_iter().map(|(word, _)| word).chain(["all"]);
     if let Some(word) = section.spare.iter().find(|given| words().all(|word| word != *given)) {
-        return Err(unknown(format!("{field}.spare"), word, words()));
+        return Err(unknown_name_mistake(format!("{field}.spare"), word, words()));
     }
     if let Some(other) = section.links.values().find(|name| adapter.service_named(name).is_none()) {
-        return Err(unknown(format!("{field}.links"), other, names(adapter)));
+        return Err(unknown_name_mistake(format!("{field}.links"), other, names(adapter)));
     }
     for (other, condition) in &section.after {
         let field = format!("{field}.after.{other}");
         let awaited = adapter
             .service_named(other)
-            .ok_or_else(|| unknown(field.clone(), other, names(adapter)))?;
+            .ok_or_else(|| unknown_name_mistake(field.clone(), other, names(adapter)))?;
         let reason = format!("the service {other} never ends; it needs `job = true`");
         require(*condition != Condition::Done || awaited.section.job, &field, &reason)?;
     }
@@ -241,9 +245,9 @@ fn place_among_others(adapter: &Adapter, service: &ServiceSection) -> Result<(),
 fn clients(adapter: &Adapter) -> Result<(), Mistake> {
     let named = &adapter.client.services;
     for name in named {
-        let service = adapter
-            .service_named(name)
-            .ok_or_else(|| unknown("client.services".to_owned(), name, names(adapter)))?;
+        let service = adapter.service_named(name).ok_or_else(|| {
+            unknown_name_mistake("client.services".to_owned(), name, names(adapter))
+        })?;
         require(!service.section.job, "client.services", &format!("{name} is a job"))?;
     }
     if adapter.has_own_load() {

@@ -56,12 +56,12 @@ impl ServiceSection {
         let named = self.section.stop_signal.as_deref().or_else(|| image?.stop_signal());
         let of_container =
             (image.is_some() && !self.is_of_node_section()).then_some(Signal::SIGTERM as i32);
-        named.and_then(signal).or(of_container)
+        named.and_then(parse_signal).or(of_container)
     }
 }
 
 /// The number of a signal such as `SIGINT`, `INT` or `2`.
-pub(super) fn signal(text: &str) -> Option<i32> {
+pub(super) fn parse_signal(text: &str) -> Option<i32> {
     let name = format!("SIG{}", text.to_uppercase().trim_start_matches("SIG"));
     let numbered = || Signal::try_from(text.parse::<i32>().ok()?).ok();
     Signal::from_str(&name).ok().or_else(numbered).map(|signal| signal as i32)
@@ -217,7 +217,7 @@ impl Adapter {
             has_rule_for_end: section.may_finish.is_some(),
             is_load: self.is_load(declared),
             must_stay_up: section.restarts != RestartPolicy::Never || self.has_own_load(),
-            disk_sharers: self.storage().machine_of(declared),
+            disk_sharers: self.storage().nodes_sharing_disk(declared),
             after: section.after.clone(),
             waits_for_first: section.wait_for_first,
             has_health_check: !section.job
@@ -236,7 +236,7 @@ impl Adapter {
     }
 
     /// The nodes of each service, such as `db: n1, n2; proxy: n3`; none for `[node]`.
-    pub fn legend(&self) -> Option<String> {
+    pub fn services_text(&self) -> Option<String> {
         let of_service = |service: &ServiceSection| {
             let nodes = Vec::from_iter(service.nodes().map(|node| node.to_string()));
             format!("{}: {}", service.name, nodes.join(", "))

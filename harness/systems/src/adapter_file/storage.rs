@@ -174,7 +174,7 @@ impl Storage {
     }
 
     /// The nodes that get disk faults together with this service; empty if its nodes share no disk.
-    pub(super) fn machine_of(&self, service: &ServiceSection) -> Vec<NodeId> {
+    pub(super) fn nodes_sharing_disk(&self, service: &ServiceSection) -> Vec<NodeId> {
         let own =
             self.machines.iter().find(|nodes| service.nodes().any(|node| nodes.contains(&node)));
         own.into_iter().flatten().copied().collect()

@@ -42,7 +42,7 @@ pub(super) fn check(adapter: &Adapter) -> Result<Named, Mistake> {
     let machine = Scope::new(adapter);
     let run = machine.clone().of_run(&options);
     let cluster = run.clone().with_peers(&nodes);
-    let running = cluster.clone().at(NodeId(1), sample_address(1));
+    let running = cluster.clone().with_node(NodeId(1), sample_address(1));
     let parameters = adapter.parameters().iter().map(|parameter| (parameter.name, 0));
     let start = run
         .clone()
@@ -228,7 +228,7 @@ impl Checker {
     /// Checks the names in all branches, and renders the command as a first start would.
     fn command(&mut self, scope: &Scope<'_>, field: &str, words: &[Argument]) -> Checked {
         if self.arguments(scope, field, words)? {
-            scope.command(field, words)?;
+            scope.render_command(field, words)?;
         }
         Ok(true)
     }

@@ -357,7 +357,7 @@ fn settings_have_their_declared_type() {
     ];
     for (conditions, expected) in [(&true_ones[..], true), (&false_ones[..], false)] {
         for condition in conditions {
-            let holds = |text: &str| scope.holds("", Some(text)).ok();
+            let holds = |text: &str| scope.condition_holds("", Some(text)).ok();
             assert_eq!(holds(condition), Some(expected), "{condition}");
             assert_eq!(holds(&format!("not ({condition})")), Some(!expected), "{condition}");
             let template = format!("{{%- if {condition} -%}}true{{% else %}}false{{% endif %}}");

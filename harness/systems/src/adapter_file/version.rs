@@ -24,7 +24,7 @@ impl Adapter {
         }
         let scope = Scope::new(self);
         let render = |field: &str, words: &[Argument]| {
-            scope.command(field, words).map_err(|mistake| {
+            scope.render_command(field, words).map_err(|mistake| {
                 NotInstalled::new("find its programs", io::Error::other(mistake.to_string()))
             })
         };
@@ -43,7 +43,7 @@ impl Adapter {
             return Ok(String::new());
         }
         let failed = |error| NotInstalled::new(format!("run {}", argv.join(" ")), error);
-        let placed = self.placed(argv.clone(), None).map_err(failed)?;
+        let placed = self.host_command(argv.clone(), None).map_err(failed)?;
         let version = self.version_from(&placed).map_err(failed)?;
         Ok(self.installed_version.get_or_init(|| version).clone())
     }
@@ -63,14 +63,14 @@ impl Adapter {
     fn upgraded_version(&self, upgrade: &Path) -> io::Result<String> {
         let programs = Some(upgrade).filter(|_| !self.has_node_image());
         let scope = Scope::new(self).with_programs(programs);
-        let argv = scope.command("version.command", &self.version.command)?;
+        let argv = scope.render_command("version.command", &self.version.command)?;
         let newer = Source::new(&upgrade.to_string_lossy(), Path::new("/"));
         self.version_from(&match self.node_stage(
             self.service_of(platform::NodeId(1))?,
             Some(&newer),
             None,
         )? {
-            Some(stage) => stage.container.command(argv),
+            Some(stage) => stage.container.host_command(argv),
             None => argv,
         })
     }
@@ -78,7 +78,7 @@ impl Adapter {
     fn version_from(&self, argv: &[String]) -> io::Result<String> {
         let finished = short_command::run(argv, TIMEOUT)?;
         let stderr = finished.stderr.clone();
-        let stdout = finished.success().map_err(io::Error::other)?;
+        let stdout = finished.into_stdout().map_err(io::Error::other)?;
         Ok(self.version_in(&format!("{stdout}\n{stderr}")))
     }
 
@@ -110,7 +110,7 @@ impl Adapter {
         if installed::is_older(&installed, self.facts.least_version) {
             return Err(Unsupported::TooOld { system, least: self.facts.least_version, installed });
         }
-        let refusal = self.refusal(settings, nodes, &installed);
+        let refusal = self.refusal_reason(settings, nodes, &installed);
         match refusal.unwrap_or_else(|mistake| Some(mistake.to_string())) {
             Some(reason) => Err(Unsupported::Settings { system, reason }),
             None => Ok(()),
@@ -118,7 +118,7 @@ impl Adapter {
     }
 
     /// The reason of the first `[[refuse]]` that applies.
-    pub(crate) fn refusal(
+    pub(crate) fn refusal_reason(
         &self,
         settings: &Settings,
         nodes: u16,
@@ -128,7 +128,7 @@ impl Adapter {
             Scope::new(self).with_settings(settings).with("nodes", nodes).with("version", version);
         for (index, refused) in self.refusals.iter().enumerate() {
             let field = format!("refuse[{index}]");
-            if scope.holds(&field, Some(&refused.condition))? {
+            if scope.condition_holds(&field, Some(&refused.condition))? {
                 return scope.text(&format!("{field}.reason"), &refused.reason).map(Some);
             }
         }
@@ -139,7 +139,7 @@ impl Adapter {
     /// Checks that the client program exists, as far as that is possible before a run.
     pub(super) fn check_client_program(&self, options: &SystemOptions) -> Result<(), Mistake> {
         let scope = Scope::new(self).of_run(options).with_peers(&sample_nodes());
-        let argv = scope.command("client.run", &self.client.run)?;
+        let argv = scope.render_command("client.run", &self.client.run)?;
         let stage = self
             .client_stage(None)
             .map_err(|error| Mistake::new("client.image", error.to_string()))?;

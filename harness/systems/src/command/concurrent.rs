@@ -19,7 +19,7 @@ use tokio::task::AbortHandle;
 use workloads::generator::Invocation;
 
 use super::failure::ANSWERED;
-use super::program::{Program, Reply, Request, RunContext, ended, read_reply};
+use super::program::{Program, Reply, Request, RunContext, program_ended_error, read_reply};
 use super::{completion_of, start};
 use crate::outcome::{Change, Failure, completion_by};
 use crate::{BoxFuture, Client, Completion};
@@ -65,13 +65,13 @@ impl ConcurrentPrograms {
     }
 
     /// Ends the programs, so that later requests get new programs.
-    pub(super) fn forget(&self) {
+    pub(super) fn end_programs(&self) {
         let starts = std::mem::take(&mut *self.starts.lock());
         starts.values().filter_map(Shared::peek).flatten().for_each(|program| program.task.abort());
     }
 
     /// Waits for a running program. Its start goes on if the caller gives up.
-    pub(super) async fn running(
+    pub(super) async fn wait_for_program(
         &self,
         address: SocketAddr,
         workload: &'static str,
@@ -170,7 +170,7 @@ async fn serve(
     let mut reader = BufReader::new(reader);
     let write = async {
         while let Some(line) = unsent.recv().await {
-            writer.write_all(line.as_bytes()).await.map_err(ended)?;
+            writer.write_all(line.as_bytes()).await.map_err(program_ended_error)?;
         }
         std::future::pending::<io::Result<Infallible>>().await
     };
@@ -230,7 +230,7 @@ impl ConcurrentClient {
         if let Some(session) = self.session.take().filter(|it| it.program.is_running()) {
             return Ok(session);
         }
-        let program = self.programs.running(self.address, self.workload).await?;
+        let program = self.programs.wait_for_program(self.address, self.workload).await?;
         Ok(Session { program, number: self.programs.clients.fetch_add(1, Ordering::Relaxed) })
     }
 

@@ -33,7 +33,7 @@ impl Messages {
     }
 
     /// Copies the output of a pipe until it ends, on a background thread.
-    pub(super) fn take(&self, writer: String, pipe: OwnedFd) -> io::Result<()> {
+    pub(super) fn spawn_pipe_reader(&self, writer: String, pipe: OwnedFd) -> io::Result<()> {
         let pipe = pipe::Receiver::from_owned_fd(pipe)?;
         tokio::spawn(self.clone().read(writer, pipe));
         Ok(())

@@ -137,7 +137,7 @@ impl Nodes for ClientPrograms {
 
     fn set_init_output(&self, output: &str) {
         *self.context.init.lock() = (!output.is_empty()).then(|| output.into());
-        self.concurrent.iter().for_each(|programs| programs.forget());
+        self.concurrent.iter().for_each(|programs| programs.end_programs());
     }
 
     fn status(&self, address: SocketAddr, patience: Duration) -> BoxFuture<'_, Option<NodeStatus>> {
@@ -147,7 +147,7 @@ impl Nodes for ClientPrograms {
     }
 
     fn status_patience(&self) -> Duration {
-        self.status.patience()
+        self.status.caller_wait_time()
     }
 
     fn status_failure(&self) -> Option<String> {
@@ -179,7 +179,7 @@ impl System for ClientPrograms {
     }
 
     fn running_version(&self, address: SocketAddr) -> BoxFuture<'_, Option<String>> {
-        Box::pin(async move { self.status.reply(address).await?.version })
+        Box::pin(async move { self.status.ask_full_reply(address).await?.version })
     }
 
     fn serves(&self, _node: NodeId, address: SocketAddr) -> BoxFuture<'_, bool> {
@@ -187,7 +187,7 @@ impl System for ClientPrograms {
     }
 
     fn refusal(&self, _node: NodeId, address: SocketAddr) -> BoxFuture<'_, Option<String>> {
-        Box::pin(async move { self.status.refusal(address) })
+        Box::pin(async move { self.status.last_refusal(address) })
     }
 
     fn abandon_probes(&self) {

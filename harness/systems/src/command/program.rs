@@ -140,8 +140,8 @@ impl RunContext {
     fn render(&self, nodes: &BTreeMap<NodeId, SocketAddr>) -> Result<ClientCommand, Mistake> {
         let RunContext { adapter, options, .. } = self;
         let scope = Scope::new(adapter).of_run(options).with_peers(nodes);
-        let argv = scope.command("client.run", &adapter.client.run)?;
-        let environment = scope.environment("client.env", &adapter.client.env)?;
+        let argv = scope.render_command("client.run", &adapter.client.run)?;
+        let environment = scope.render_environment("client.env", &adapter.client.env)?;
         let stage = adapter.client_stage(options.folder.as_deref());
         let stage = stage.map_err(|error| Mistake::new("client.image", error.to_string()))?;
         Ok(ClientCommand { argv, environment, stage })
@@ -159,7 +159,7 @@ impl RunContext {
         let owners = Owners::new(self.options.folder.as_deref(), nodes.keys().copied(), own);
         let values = command.environment.iter_mut().map(|(_, value)| value);
         for text in command.argv.iter_mut().chain(values) {
-            *text = owners.redirect(text);
+            *text = owners.rewrite_tmp_paths(text);
         }
         Ok(command)
     }
@@ -174,7 +174,7 @@ impl RunContext {
         if let Some(mut stage) = stage {
             stage.container.environment.append(&mut environment);
             assertions::add_library(&mut stage.container);
-            argv = stage.container.command(stage.with_entrypoint(argv));
+            argv = stage.container.host_command(stage.with_entrypoint(argv));
         }
         let [program, arguments @ ..] = argv.as_slice() else {
             return Err(io::ErrorKind::InvalidInput.into());
@@ -296,7 +296,7 @@ impl Program {
             stream,
         };
         if let Some(stderr) = stderr {
-            messages.take(name, stderr.into())?;
+            messages.spawn_pipe_reader(name, stderr.into())?;
         }
         let open =
             Request::Open { workload, run, address: address.to_string(), init: init.as_deref() };
@@ -317,7 +317,7 @@ impl Program {
         }
         let mut line = serde_json::to_string(request)?;
         line.push('\n');
-        self.stream.get_mut().write_all(line.as_bytes()).await.map_err(ended)?;
+        self.stream.get_mut().write_all(line.as_bytes()).await.map_err(program_ended_error)?;
         read_reply(&mut self.stream).await
     }
 
@@ -346,12 +346,12 @@ impl Program {
             match self.stream.get_ref().try_read(&mut more) {
                 Ok(length) => unasked.extend(&more[..length]),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(()),
-                Err(error) => return Err(ended(error)),
+                Err(error) => return Err(program_ended_error(error)),
             }
         }
         let shown = shortened(String::from_utf8_lossy(&unasked).trim_end());
         Err(if unasked.is_empty() {
-            ended(io::ErrorKind::UnexpectedEof.into())
+            program_ended_error(io::ErrorKind::UnexpectedEof.into())
         } else {
             io::Error::other(format!("{WROTE} `{shown}` without a request"))
         })
@@ -372,11 +372,15 @@ pub(super) async fn read_reply(stream: &mut (impl AsyncBufRead + Unpin)) -> io::
 
 async fn read_line(stream: &mut (impl AsyncBufRead + Unpin)) -> io::Result<String> {
     let mut line = String::new();
-    stream.take(LINE_BYTES_MAX).read_line(&mut line).await.map_err(ended)?;
-    if line.ends_with('\n') { Ok(line) } else { Err(ended(io::ErrorKind::UnexpectedEof.into())) }
+    stream.take(LINE_BYTES_MAX).read_line(&mut line).await.map_err(program_ended_error)?;
+    if line.ends_with('\n') {
+        Ok(line)
+    } else {
+        Err(program_ended_error(io::ErrorKind::UnexpectedEof.into()))
+    }
 }
 
-pub(super) fn ended(error: io::Error) -> io::Error {
+pub(super) fn program_ended_error(error: io::Error) -> io::Error {
     io::Error::new(error.kind(), format!("{ENDED} ({error})"))
 }
 

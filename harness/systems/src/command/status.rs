@@ -59,7 +59,7 @@ impl StatusPrograms {
 
     /// Time for which callers should wait: generous for slow programs, so that their answers are
     /// not missed, and short for fast ones, so that a silent node delays nothing.
-    pub(super) fn patience(&self) -> Duration {
+    pub(super) fn caller_wait_time(&self) -> Duration {
         let usual = |times: &VecDeque<Duration>| {
             let mut times = Vec::from(times.clone());
             times.sort_unstable();
@@ -81,7 +81,7 @@ impl StatusPrograms {
     }
 
     /// The words with which a node last refused its status.
-    pub(super) fn refusal(&self, address: SocketAddr) -> Option<String> {
+    pub(super) fn last_refusal(&self, address: SocketAddr) -> Option<String> {
         let said = ClientFailure::words_of_system(self.errors.lock().get(&address)?).to_owned();
         (!said.is_empty()).then_some(said)
     }
@@ -95,12 +95,12 @@ impl StatusPrograms {
     /// Asks a node for its status; none if it does not answer. A caller that gives up does not end
     /// the program, which has its own time limit.
     pub(super) async fn ask(self: &Arc<Self>, address: SocketAddr) -> Option<NodeStatus> {
-        let Reply { leads, term, committed, wall_clock, .. } = self.reply(address).await?;
+        let Reply { leads, term, committed, wall_clock, .. } = self.ask_full_reply(address).await?;
         Some(NodeStatus { committed, wall_clock, ..NodeStatus::leading(leads, term) })
     }
 
     /// Like `ask`, but returns the whole reply.
-    pub(super) async fn reply(self: &Arc<Self>, address: SocketAddr) -> Option<Reply> {
+    pub(super) async fn ask_full_reply(self: &Arc<Self>, address: SocketAddr) -> Option<Reply> {
         let program = {
             let mut programs = self.programs.lock();
             programs.entry(address).or_default().clone()
@@ -142,7 +142,7 @@ impl StatusPrograms {
         programs: &ConcurrentPrograms,
         address: SocketAddr,
     ) -> Result<(Reply, Duration), String> {
-        let program = programs.running(address, self.context.first_workload()).await?;
+        let program = programs.wait_for_program(address, self.context.first_workload()).await?;
         let began = Instant::now();
         let limit = self.context.status_timeout;
         let reply = program.ask(&Request::Status, None, limit).await;

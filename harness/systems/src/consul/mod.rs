@@ -78,7 +78,7 @@ impl System for Consul {
     fn release(&self, nodes: &BTreeMap<NodeId, SocketAddr>) -> BoxFuture<'_, Result<(), String>> {
         let first = nodes.values().next().copied();
         Box::pin(async move {
-            let space = self.access.space().ok_or("the run has no keys of its own")?;
+            let space = self.access.namespace().ok_or("the run has no keys of its own")?;
             self.ask(first, &format!("DELETE /v1/kv/{space}/?recurse")).await.map(drop)
         })
     }

@@ -16,7 +16,7 @@ fn case(reply: &'static str, recorded: EventKind, because: &'static str) -> Case
     Case { operation: WRITE, reply, bytes, recorded, because }
 }
 
-pub(crate) fn played() -> MockServer {
+pub(crate) fn mock_server() -> MockServer {
     MockServer {
         system: "Consul",
         client: |address, interface| {

@@ -61,7 +61,7 @@ impl EtcdClient {
     ) -> Result<Completion, Failure> {
         // In a cluster that others use too, a compaction would end the history of their keys, and a
         // transaction at a missing revision can leave the members with different data.
-        if self.access.space().is_some() && matches!(invocation.f, "compact" | "read-put") {
+        if self.access.namespace().is_some() && matches!(invocation.f, "compact" | "read-put") {
             return Err(Failure::Refused(NO_OLD_REVISIONS));
         }
         let session = self.connect().await?;
@@ -151,7 +151,7 @@ mod tests {
     #[tokio::test]
     async fn a_session_whose_token_is_refused_is_not_used_again() {
         let member = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let played = replies::played();
+        let played = replies::mock_server();
         let mut client = (played.client)(member.local_addr().unwrap(), Interface::Register);
         let write = Invocation { f: "write", key: Some(1.into()), value: 3.into() };
         let refusal = played.cases.iter().find(|case| case.reply.ends_with("auth token")).unwrap();

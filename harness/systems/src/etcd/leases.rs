@@ -13,7 +13,7 @@ use workloads::history::Value;
 
 use super::election_wire::CampaignRequest;
 use super::election_wire::election_client::ElectionClient;
-use super::operations::{Connection, equal, name};
+use super::operations::{Connection, compare_equal, name};
 use super::wire::compare::{CompareTarget, TargetUnion};
 use super::wire::lease_client::LeaseClient;
 use super::wire::request_op::Request;
@@ -69,14 +69,14 @@ async fn create_if_free(
     key: Bytes,
     lease: i64,
 ) -> Result<Option<i64>, Failure> {
-    let is_free = equal(key.clone(), CompareTarget::Create, TargetUnion::CreateRevision(0));
+    let is_free = compare_equal(key.clone(), CompareTarget::Create, TargetUnion::CreateRevision(0));
     let put = PutRequest { key, value: Bytes::new(), lease };
     let create = TxnRequest {
         compare: vec![is_free],
         success: vec![RequestOp { request: Some(Request::RequestPut(put)) }],
         failure: Vec::new(),
     };
-    connection.change(create).await
+    connection.conditional_txn(create).await
 }
 
 /// Returns the revision of the candidate's key if it leads soon. Otherwise the candidate withdraws.

@@ -19,7 +19,7 @@ use workloads::history::Value;
 
 use super::lock_wire::lock_client::LockClient;
 use super::lock_wire::{LockRequest, UnlockRequest};
-use super::operations::{Connection, json, name, put, value};
+use super::operations::{Connection, name, parse_value, put, to_json_bytes};
 use super::session::Session;
 use super::wire::compare::{CompareResult, CompareTarget, TargetUnion};
 use super::wire::lease_client::LeaseClient;
@@ -64,7 +64,7 @@ pub(super) async fn apply(
 
 async fn elements(connection: &mut Connection, set: String) -> Result<Vec<Value>, Failure> {
     let found = connection.range(set, String::new()).await?;
-    let list = found.first().map(value).unwrap_or_default();
+    let list = found.first().map(parse_value).unwrap_or_default();
     Ok(list.as_list().unwrap_or_default().to_vec())
 }
 
@@ -133,10 +133,10 @@ async fn put_while_locked(
     };
     let request = TxnRequest {
         compare: vec![is_there],
-        success: vec![put(set.into(), json(value))],
+        success: vec![put(set.into(), to_json_bytes(value))],
         failure: Vec::new(),
     };
-    if connection.change(request).await?.is_some() {
+    if connection.conditional_txn(request).await?.is_some() {
         Ok(())
     } else {
         Err(Failure::Refused(refusal::LOCK_LOST))

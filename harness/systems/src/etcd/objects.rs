@@ -8,7 +8,7 @@ use workloads::generator::bank::{ACCOUNTS, FIRST_BALANCE};
 use workloads::history::Value;
 use workloads::workload::Interface;
 
-use super::operations::{CONFLICTS_MAX, Connection, json, name, put, value};
+use super::operations::{CONFLICTS_MAX, Connection, name, parse_value, put, to_json_bytes};
 use crate::outcome::Failure;
 
 /// New values of keys, which may be others than those that were read.
@@ -42,9 +42,10 @@ async fn update(
     for _ in 0..CONFLICTS_MAX {
         let seen = connection.snapshot(keys, true).await?;
         let values: Vec<Value> =
-            keys.iter().map(|key| seen.get(key).map_or(Value::Null, value)).collect();
-        let writes = change(&values)?.into_iter().map(|(key, new)| put(key, json(&new))).collect();
-        if let Some(revision) = connection.commit(keys, &seen, writes).await? {
+            keys.iter().map(|key| seen.get(key).map_or(Value::Null, parse_value)).collect();
+        let writes =
+            change(&values)?.into_iter().map(|(key, new)| put(key, to_json_bytes(&new))).collect();
+        if let Some(revision) = connection.commit_if_unchanged(keys, &seen, writes).await? {
             return Ok(revision);
         }
     }
@@ -54,7 +55,7 @@ async fn update(
 /// Reads values at one revision, in the run's read mode.
 async fn read(connection: &mut Connection, keys: &[Bytes]) -> Result<Vec<Value>, Failure> {
     let seen = connection.snapshot(keys, false).await?;
-    Ok(keys.iter().map(|key| seen.get(key).map_or(Value::Null, value)).collect())
+    Ok(keys.iter().map(|key| seen.get(key).map_or(Value::Null, parse_value)).collect())
 }
 
 fn number(value: &Value) -> i64 {
@@ -151,7 +152,8 @@ async fn monotonic(connection: &mut Connection, invocation: &Invocation) -> Resu
             let (first, end) = (format!("{prefix}/rows/"), format!("{prefix}/rows0"));
             let rows = connection.range(first, end).await?;
             Ok(Value::list(
-                rows.iter().map(|row| Value::from(vec![value(row), Value::from(row.mod_revision)])),
+                rows.iter()
+                    .map(|row| Value::from(vec![parse_value(row), Value::from(row.mod_revision)])),
             ))
         }
         _ => Err(Failure::unknown(invocation)),

@@ -80,7 +80,7 @@ pub(super) async fn apply(
             // `0` is the character after `/`.
             let end = format!("{}0", prefix.trim_end_matches('/'));
             let found = connection.range(prefix, end).await?;
-            Ok(Value::list(found.iter().map(value)))
+            Ok(Value::list(found.iter().map(parse_value)))
         }
         (
             Interface::ListAppend
@@ -100,7 +100,7 @@ async fn register(connection: &mut Connection, invocation: &Invocation) -> Resul
     match (invocation.f, &invocation.value) {
         ("read", _) => {
             let found = connection.range(key, String::new()).await?;
-            return Ok(found.first().map_or(Value::Null, value));
+            return Ok(found.first().map_or(Value::Null, parse_value));
         }
         ("write", value) => {
             connection.put(key, value).await?;
@@ -111,14 +111,14 @@ async fn register(connection: &mut Connection, invocation: &Invocation) -> Resul
         ("cas", Value::List(pair)) if pair.len() == 2 => {
             let (target, union) = match &pair[0] {
                 Value::Null => (CompareTarget::Mod, TargetUnion::ModRevision(0)),
-                expected => (CompareTarget::Value, TargetUnion::Value(json(expected))),
+                expected => (CompareTarget::Value, TargetUnion::Value(to_json_bytes(expected))),
             };
             let request = TxnRequest {
-                compare: vec![equal(key.clone().into(), target, union)],
-                success: vec![put(key.into(), json(&pair[1]))],
+                compare: vec![compare_equal(key.clone().into(), target, union)],
+                success: vec![put(key.into(), to_json_bytes(&pair[1]))],
                 failure: Vec::new(),
             };
-            if connection.change(request).await?.is_none() {
+            if connection.conditional_txn(request).await?.is_none() {
                 return Err(Failure::Refused(refusal::OTHER_VALUE));
             }
         }
@@ -140,7 +140,7 @@ async fn txn(connection: &mut Connection, invocation: &Invocation) -> Result<Val
     for _ in 0..CONFLICTS_MAX {
         let seen = connection.snapshot(&keys, changes).await?;
         let mut state: BTreeMap<&Bytes, Value> =
-            seen.iter().map(|(key, found)| (key, value(found))).collect();
+            seen.iter().map(|(key, found)| (key, parse_value(found))).collect();
         let mut written: BTreeMap<&Bytes, Value> = BTreeMap::new();
         let mut results = Vec::with_capacity(keys.len());
         for (step, key) in steps(&invocation.value).zip(&keys) {
@@ -161,8 +161,11 @@ async fn txn(connection: &mut Connection, invocation: &Invocation) -> Result<Val
             written.insert(key, after.clone());
             state.insert(key, after);
         }
-        let writes = written.iter().map(|(&key, value)| put(key.clone(), json(value))).collect();
-        if written.is_empty() || connection.commit(&keys, &seen, writes).await?.is_some() {
+        let writes =
+            written.iter().map(|(&key, value)| put(key.clone(), to_json_bytes(value))).collect();
+        if written.is_empty()
+            || connection.commit_if_unchanged(&keys, &seen, writes).await?.is_some()
+        {
             return Ok(Value::from(results));
         }
     }
@@ -176,7 +179,8 @@ impl Connection {
 
     /// Writes a value. Returns the revision of the write.
     pub(super) async fn put(&mut self, key: String, value: &Value) -> Result<i64, Failure> {
-        let request = PutRequest { key: key.into(), value: watching::stored(value), lease: 0 };
+        let request =
+            PutRequest { key: key.into(), value: watching::encode_value(value), lease: 0 };
         self.change.requested();
         let written = self.kv.put(self.session.request(request)).await?.into_inner();
         Ok(revision(written.header))
@@ -192,7 +196,10 @@ impl Connection {
 
     /// Changes keys under conditions. Returns the revision of the change, or none if they did not
     /// hold.
-    pub(super) async fn change(&mut self, request: TxnRequest) -> Result<Option<i64>, Failure> {
+    pub(super) async fn conditional_txn(
+        &mut self,
+        request: TxnRequest,
+    ) -> Result<Option<i64>, Failure> {
         self.change.requested();
         let done = self.kv.txn(self.session.request(request)).await?.into_inner();
         if !done.succeeded {
@@ -244,7 +251,7 @@ impl Connection {
     }
 
     /// Writes if no key has changed since it was read. Returns the revision of the write.
-    pub(super) async fn commit(
+    pub(super) async fn commit_if_unchanged(
         &mut self,
         keys: &[Bytes],
         seen: &BTreeMap<Bytes, KeyValue>,
@@ -254,10 +261,10 @@ impl Connection {
             .iter()
             .map(|key| {
                 let revision = seen.get(key).map_or(0, |found| found.mod_revision);
-                equal(key.clone(), CompareTarget::Mod, TargetUnion::ModRevision(revision))
+                compare_equal(key.clone(), CompareTarget::Mod, TargetUnion::ModRevision(revision))
             })
             .collect();
-        self.change(TxnRequest { compare, success: writes, failure: Vec::new() }).await
+        self.conditional_txn(TxnRequest { compare, success: writes, failure: Vec::new() }).await
     }
 }
 
@@ -277,7 +284,7 @@ pub(super) fn revision(header: Option<ResponseHeader>) -> i64 {
     header.map_or(0, |header| header.revision)
 }
 
-pub(super) fn equal(key: Bytes, target: CompareTarget, union: TargetUnion) -> Compare {
+pub(super) fn compare_equal(key: Bytes, target: CompareTarget, union: TargetUnion) -> Compare {
     Compare {
         result: CompareResult::Equal.into(),
         target: target.into(),
@@ -295,11 +302,11 @@ pub(super) fn name(invocation: &Invocation) -> String {
     invocation.key.as_ref().map_or_else(|| "\"\"".to_owned(), Value::to_string)
 }
 
-pub(super) fn json(value: &Value) -> Bytes {
+pub(super) fn to_json_bytes(value: &Value) -> Bytes {
     value.to_string().into()
 }
 
-pub(super) fn value(found: &KeyValue) -> Value {
+pub(super) fn parse_value(found: &KeyValue) -> Value {
     let text = String::from_utf8_lossy(&found.value);
     text.parse().unwrap_or_else(|_| Value::from(&*text))
 }

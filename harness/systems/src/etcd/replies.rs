@@ -68,7 +68,7 @@ fn status(code: Code, message: &'static str, recorded: EventKind, because: &'sta
     Case { operation: WRITE, reply: message, bytes: headers(&fields), recorded, because }
 }
 
-pub(crate) fn played() -> MockServer {
+pub(crate) fn mock_server() -> MockServer {
     use EventKind::{Fail, Info};
     MockServer {
         system: "etcd",

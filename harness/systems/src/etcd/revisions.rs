@@ -5,7 +5,7 @@ use record::refusal;
 use workloads::generator::Invocation;
 use workloads::history::Value;
 
-use super::operations::{Connection, json, put, revision, value};
+use super::operations::{Connection, parse_value, put, revision, to_json_bytes};
 use super::wire::maintenance_client::MaintenanceClient;
 use super::wire::request_op::Request;
 use super::wire::{CompactionRequest, RangeRequest, RequestOp, StatusRequest, TxnRequest};
@@ -64,8 +64,10 @@ async fn read_put(
     at: i64,
 ) -> Result<i64, Failure> {
     let read = RangeRequest { key: key.clone(), revision: at, ..Default::default() };
-    let success =
-        vec![RequestOp { request: Some(Request::RequestRange(read)) }, put(key, json(value))];
+    let success = vec![
+        RequestOp { request: Some(Request::RequestRange(read)) },
+        put(key, to_json_bytes(value)),
+    ];
     let request = connection.session.request(TxnRequest { success, ..Default::default() });
     connection.change.requested();
     Ok(revision(connection.kv.txn(request).await?.into_inner().header))
@@ -82,8 +84,8 @@ async fn scan(connection: &mut Connection, asked: &Value) -> Result<Value, Failu
         let request = connection.session.request(next.clone());
         let page = connection.kv.range(request).await?.into_inner();
         let entries = page.kvs.iter();
-        let entries =
-            entries.map(|it| (it.mod_revision, watching::key(&it.key, &prefix), value(it)));
+        let entries = entries
+            .map(|it| (it.mod_revision, watching::decode_key(&it.key, &prefix), parse_value(it)));
         pages.push(watching::page(if at > 0 { at } else { revision(page.header) }, entries));
         match page.kvs.last() {
             Some(last) if page.more => next.key = [&last.key[..], b"\0"].concat().into(),

@@ -25,7 +25,7 @@ impl Session {
     /// Connects, and logs in if a user is given.
     pub(super) async fn open(access: &Access, address: SocketAddr) -> Result<Session, Failure> {
         let failed = |error: tonic::transport::Error| {
-            Failure::without_effect(platform::output::chain(&error))
+            Failure::without_effect(platform::output::format_error_chain(&error))
         };
         let scheme = if access.is_encrypted() { "https" } else { "http" };
         let mut endpoint =

@@ -10,7 +10,7 @@ use tonic::Streaming;
 use workloads::generator::Invocation;
 use workloads::history::Value;
 
-use super::operations::{Connection, revision, value};
+use super::operations::{Connection, parse_value, revision};
 use super::revisions::{prefix, range};
 use super::wire::watch_client::WatchClient;
 use super::wire::watch_event::EventType;
@@ -108,16 +108,16 @@ fn told(response: &WatchResponse, prefix: &str) -> Value {
 
 fn event(event: &WatchEvent, prefix: &str) -> Value {
     let now = event.kv.clone().unwrap_or_default();
-    let key = watching::key(&now.key, prefix);
+    let key = watching::decode_key(&now.key, prefix);
     let revision = Value::from(now.mod_revision);
     let mut fields = vec![("revision", revision), ("key", key)];
     if event.r#type() == EventType::Delete {
         fields.push(("deleted", Value::from(true)));
     } else {
-        fields.push(("value", value(&now)));
+        fields.push(("value", parse_value(&now)));
         fields.push(("create", Value::from(now.create_revision == now.mod_revision)));
     }
     // etcd leaves out a previous value that was compacted, so a missing one says nothing.
-    fields.extend(event.prev_kv.as_ref().map(|previous| ("prev", value(previous))));
+    fields.extend(event.prev_kv.as_ref().map(|previous| ("prev", parse_value(previous))));
     Value::Map(fields.into_iter().map(|(name, value)| (Value::from(name), value)).collect())
 }

@@ -117,7 +117,7 @@ impl System for Galera {
 
 /// The database of the run.
 fn database(access: &Access) -> &str {
-    access.space().unwrap_or("bw")
+    access.namespace().unwrap_or("bw")
 }
 
 /// Replication status of a node, by variable name.

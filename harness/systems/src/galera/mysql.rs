@@ -86,7 +86,7 @@ impl Connection {
             number = number.wrapping_add(1);
             plain.send(number, &login[..LOGIN_HEAD_BYTES]).await?;
         }
-        let stream = access.secure(plain.0.into_inner(), address).await?;
+        let stream = access.encrypt_if_configured(plain.0.into_inner(), address).await?;
         let mut connection = Connection(BufReader::new(stream));
         connection.send(number.wrapping_add(1), &login).await?;
         let (number, mut reply) = connection.packet().await?;

@@ -67,7 +67,7 @@ fn error(
     Case { operation, reply, bytes, recorded, because }
 }
 
-pub(crate) fn played() -> MockServer {
+pub(crate) fn mock_server() -> MockServer {
     use EventKind::{Fail, Info, Ok as Done};
     let deadlock = "1213 Deadlock found when trying to get lock; try restarting transaction";
     let committing = "1180 Got error 6 \"No such device or address\" during COMMIT";

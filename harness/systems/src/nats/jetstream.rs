@@ -54,7 +54,7 @@ pub(super) struct Stream {
 
 impl Stream {
     pub(super) fn name(&self) -> &str {
-        self.access.space().unwrap_or(STREAM)
+        self.access.namespace().unwrap_or(STREAM)
     }
 
     /// Connects, and creates the stream if it is missing, as applications do when they start.
@@ -95,7 +95,10 @@ impl Stream {
 
     /// Whether the connected server leads the stream, and the position of its last message. A
     /// server without a cluster leads; while there is no stream, no server does.
-    pub(super) async fn leads(&self, connection: &mut Connection) -> Result<(bool, u64), String> {
+    pub(super) async fn leadership_and_position(
+        &self,
+        connection: &mut Connection,
+    ) -> Result<(bool, u64), String> {
         let info = self.ask(connection, "INFO", "").await?;
         let leader = &info["cluster"]["leader"];
         let leads = info["cluster"].is_null() || *leader == connection.server.as_str();

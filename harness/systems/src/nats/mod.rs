@@ -74,10 +74,10 @@ impl Nodes for Nats {
     /// The leader is the node that leads the stream, or the cluster as long as there is no stream.
     fn status(&self, address: SocketAddr, patience: Duration) -> BoxFuture<'_, Option<NodeStatus>> {
         Box::pin(async move {
-            if self.access.space().is_some() {
+            if self.access.namespace().is_some() {
                 return tokio::time::timeout(patience, self.asked_status(address)).await.ok()?;
             }
-            let view = monitoring::view(monitor(address));
+            let view = monitoring::read_cluster_view(monitor(address));
             let view = tokio::time::timeout(patience, view).await.ok()??;
             let (leader, reached) = match view.stream {
                 Some(stream) => (stream.leader, stream.last_sequence),
@@ -106,7 +106,7 @@ impl Nodes for Nats {
 
     fn is_ready(&self, address: SocketAddr, _nodes: usize) -> BoxFuture<'_, bool> {
         Box::pin(async move {
-            let view = monitoring::view(monitor(address)).await;
+            let view = monitoring::read_cluster_view(monitor(address)).await;
             view.is_some_and(|view| view.has_stream_leader()) && has_caught_up(address).await
         })
     }
@@ -157,13 +157,13 @@ impl System for Nats {
             let published = tokio::time::timeout(SERVES_PATIENCE, published).await;
             // Only servers of the harness have a monitoring port that it knows.
             matches!(published, Ok(Some(_)))
-                && (self.access.space().is_some() || has_caught_up(address).await)
+                && (self.access.namespace().is_some() || has_caught_up(address).await)
         })
     }
 
     fn refusal(&self, _node: NodeId, address: SocketAddr) -> BoxFuture<'_, Option<String>> {
         Box::pin(async move {
-            if self.access.space().is_some() {
+            if self.access.namespace().is_some() {
                 return None;
             }
             let error = monitoring::health_error(monitor(address));
@@ -196,7 +196,8 @@ impl Nats {
     /// The status of a server whose monitoring port is unknown.
     async fn asked_status(&self, address: SocketAddr) -> Option<NodeStatus> {
         let mut connection = Connection::open(&self.access, address).await.ok()?;
-        let (leads, reached) = self.stream().leads(&mut connection).await.unwrap_or_default();
+        let (leads, reached) =
+            self.stream().leadership_and_position(&mut connection).await.unwrap_or_default();
         Some(NodeStatus::leading(leads, reached))
     }
 }

@@ -37,7 +37,7 @@ pub(super) struct StreamView {
 }
 
 /// Reads a server's view of the cluster; none if it does not answer.
-pub(super) async fn view(monitor: SocketAddr) -> Option<View> {
+pub(super) async fn read_cluster_view(monitor: SocketAddr) -> Option<View> {
     let (status, body) = get(monitor, "/jsz?streams=true").await.ok()?;
     (status == 200).then(|| parse(&body)).flatten()
 }

@@ -75,7 +75,7 @@ impl Connection {
             .and_then(|json| serde_json::from_str(json).ok())
             .ok_or_else(|| malformed(&line))?;
         let text = |name: &str| info[name].as_str().unwrap_or_default().to_owned();
-        let stream = BufReader::new(access.secure(stream, address).await?);
+        let stream = BufReader::new(access.encrypt_if_configured(stream, address).await?);
         // A server numbers its connections, and servers have unique names.
         let inbox = format!("_INBOX.{}-{}.", text("server_id"), info["client_id"]);
         let (server, version) = (text("server_name"), text("version"));

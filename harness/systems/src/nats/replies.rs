@@ -28,7 +28,7 @@ fn case(reply: &'static str, recorded: EventKind, because: &'static str) -> Case
     Case { operation: ADD, reply, bytes: reply.as_bytes().to_vec(), recorded, because }
 }
 
-pub(crate) fn played() -> MockServer {
+pub(crate) fn mock_server() -> MockServer {
     use EventKind::{Fail, Info, Ok as Done};
     MockServer {
         system: "NATS JetStream",

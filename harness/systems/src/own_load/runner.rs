@@ -94,7 +94,7 @@ impl TestCommands {
 }
 
 async fn sent_segments(node: NodeId) -> Option<u64> {
-    live::ask(node, &LiveCommand::sent_segments()).await?.parse().ok()
+    live::ask_agent(node, &LiveCommand::sent_segments()).await?.parse().ok()
 }
 
 impl Shared {
@@ -202,7 +202,7 @@ impl Shared {
         {
             kept.extend(channel);
         }
-        Ok(match ended.map(live::success) {
+        Ok(match ended.map(live::stdout_or_error) {
             Ok(Ok(_)) => Completion::ok(invocation.value.clone()),
             Ok(Err(reason)) => Completion::fail(invocation, reason),
             Err(reason @ NoStatus::NotRunning) => Completion::fail(invocation, reason),
@@ -324,7 +324,7 @@ impl System for TestCommands {
 
     fn traffic(&self, node: NodeId) -> BoxFuture<'_, Option<Traffic>> {
         Box::pin(async move {
-            let answer = live::ask(node, &LiveCommand::traffic()).await?;
+            let answer = live::ask_agent(node, &LiveCommand::count_traffic()).await?;
             let (refused, sent) = answer.split_once(' ')?;
             Some(Traffic { refused: refused.parse().ok()?, sent: sent.parse().ok()? })
         })

@@ -46,7 +46,7 @@ pub(super) fn is_unsupported(error: &tokio_postgres::Error) -> bool {
 fn text(error: &tokio_postgres::Error) -> String {
     match error.as_db_error() {
         Some(answer) => format!("{}: {}", answer.code().code(), answer.message()),
-        None => output::chain(error),
+        None => output::format_error_chain(error),
     }
 }
 

@@ -80,7 +80,7 @@ fn error(
     Case { operation: WRITE, reply, bytes, recorded, because }
 }
 
-pub(crate) fn played() -> MockServer {
+pub(crate) fn mock_server() -> MockServer {
     use EventKind::{Fail, Info, Ok as Done};
     MockServer {
         system: "PostgreSQL and Patroni",

@@ -75,7 +75,7 @@ impl ServerState {
     }
 
     /// A standby serves while it receives the primary's log.
-    pub(crate) fn serves(&self) -> bool {
+    pub(crate) fn is_serving(&self) -> bool {
         !self.is_standby || self.is_receiving
     }
 
@@ -101,7 +101,7 @@ pub(crate) struct Observer {
 
 impl Observer {
     pub(crate) fn new(access: Access) -> Observer {
-        let query = AtomicUsize::new(usize::from(access.space().is_some()));
+        let query = AtomicUsize::new(usize::from(access.namespace().is_some()));
         Observer { access, query, idle: Mutex::default() }
     }
 
@@ -162,7 +162,7 @@ impl Observer {
             Ok::<(), tokio_postgres::Error>(())
         };
         match tokio::time::timeout(patience, asked).await {
-            Ok(done) => done.map_err(|error| platform::output::chain(&error)),
+            Ok(done) => done.map_err(|error| platform::output::format_error_chain(&error)),
             Err(_) => Err(format!("no answer in {patience:?}")),
         }
     }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use platform::NodeId;
-use platform::output::chain;
+use platform::output::format_error_chain;
 use tokio_postgres::IsolationLevel;
 use workloads::workload::Interface;
 
@@ -99,16 +99,16 @@ impl Nodes for Servers {
     fn form(&self, nodes: &BTreeMap<NodeId, SocketAddr>) -> BoxFuture<'_, Result<(), String>> {
         let nodes = nodes.clone();
         Box::pin(async move {
-            let session = self.primary(&nodes).await.map_err(|error| chain(&error))?;
-            let schema = self.observer.access().space();
-            create_tables(&session, schema).await.map_err(|error| chain(&error))
+            let session = self.primary(&nodes).await.map_err(|error| format_error_chain(&error))?;
+            let schema = self.observer.access().namespace();
+            create_tables(&session, schema).await.map_err(|error| format_error_chain(&error))
         })
     }
 
     fn is_ready(&self, address: SocketAddr, nodes: usize) -> BoxFuture<'_, bool> {
         Box::pin(async move {
             self.state(address).await.is_some_and(|state| match self.replication {
-                Replication::Unknown => state.serves(),
+                Replication::Unknown => state.is_serving(),
                 Replication::Streaming { is_synchronous } => state.is_ready(nodes, is_synchronous),
             })
         })
@@ -129,7 +129,7 @@ impl System for Servers {
                 let row = session.query_typed_one("SHOW server_version", &[]).await?;
                 row.try_get::<_, String>(0)
             };
-            let version = asked.await.map_err(|error| chain(&error))?;
+            let version = asked.await.map_err(|error| format_error_chain(&error))?;
             Ok(format!("PostgreSQL {version}"))
         })
     }
@@ -137,12 +137,12 @@ impl System for Servers {
     fn release(&self, nodes: &BTreeMap<NodeId, SocketAddr>) -> BoxFuture<'_, Result<(), String>> {
         let nodes = nodes.clone();
         Box::pin(async move {
-            let Some(schema) = self.observer.access().space() else { return Ok(()) };
+            let Some(schema) = self.observer.access().namespace() else { return Ok(()) };
             let removed = async {
                 let session = self.primary(&nodes).await?;
                 session.batch_execute(&format!("DROP SCHEMA {schema} CASCADE")).await
             };
-            removed.await.map_err(|error| chain(&error))
+            removed.await.map_err(|error| format_error_chain(&error))
         })
     }
 
@@ -157,6 +157,6 @@ impl System for Servers {
     }
 
     fn serves(&self, _node: NodeId, address: SocketAddr) -> BoxFuture<'_, bool> {
-        Box::pin(async move { self.state(address).await.is_some_and(|state| state.serves()) })
+        Box::pin(async move { self.state(address).await.is_some_and(|state| state.is_serving()) })
     }
 }

@@ -40,7 +40,7 @@ impl Session {
         if let Some(password) = access.password() {
             config.password(password);
         }
-        if let Some(schema) = access.space() {
+        if let Some(schema) = access.namespace() {
             config.options(format!("-c search_path={schema}"));
         }
         match Encryption::of(access, address) {

@@ -62,7 +62,7 @@ async fn serve(mut stream: TcpStream) -> io::Result<TcpStream> {
     }
 }
 
-pub(crate) fn played() -> MockServer {
+pub(crate) fn mock_server() -> MockServer {
     use EventKind::{Fail, Info, Ok as Done};
     let returned = Writer::method(wire::BASIC_RETURN).short(312).short_text("NO_ROUTE");
     let case = |operation, reply, bytes, recorded, because| Case {

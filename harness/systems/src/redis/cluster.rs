@@ -115,7 +115,7 @@ impl System for RedisCluster {
         Box::pin(async move {
             let asked = async {
                 let mut connection = Connection::open(&self.access, address).await.ok()?;
-                let follows = server::role(&mut connection).await?.serves();
+                let follows = server::role(&mut connection).await?.is_serving();
                 Some(follows && is_whole(&mut connection).await?)
             };
             asked.await.unwrap_or(false)

@@ -63,7 +63,7 @@ impl Nodes for Compatible {
 
     fn is_ready(&self, address: SocketAddr, _nodes: usize) -> BoxFuture<'_, bool> {
         Box::pin(async move {
-            self.role(address, SERVES_TIMEOUT).await.is_some_and(|role| role.serves())
+            self.role(address, SERVES_TIMEOUT).await.is_some_and(|role| role.is_serving())
         })
     }
 }
@@ -103,7 +103,7 @@ impl System for Compatible {
                         error.starts_with("MOVED ") || error.starts_with("READONLY ")
                     })
                 }
-                role => role.is_some_and(|role| role.serves()),
+                role => role.is_some_and(|role| role.is_serving()),
             }
         })
     }

@@ -16,7 +16,7 @@ fn error(reply: &'static str, because: &'static str) -> Case {
     Case { operation: WRITE, reply, bytes, recorded: EventKind::Fail, because }
 }
 
-pub(crate) fn played() -> MockServer {
+pub(crate) fn mock_server() -> MockServer {
     MockServer {
         system: "Redis",
         client: |address, interface| {

@@ -86,7 +86,7 @@ impl System for RedisSentinel {
         Box::pin(async move {
             let asked = async {
                 let mut connection = Connection::open(&self.access, address).await.ok()?;
-                Some(server::role(&mut connection).await?.serves())
+                Some(server::role(&mut connection).await?.is_serving())
             };
             asked.await.unwrap_or(false)
         })

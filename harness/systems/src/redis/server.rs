@@ -29,7 +29,7 @@ impl Role {
     }
 
     /// A replica accepts no writes; it serves while its link to the primary is up.
-    pub(super) fn serves(&self) -> bool {
+    pub(super) fn is_serving(&self) -> bool {
         !matches!(self, Role::Replica { is_connected: false })
     }
 }

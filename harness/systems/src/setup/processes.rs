@@ -31,14 +31,14 @@ const SESSION_EXPIRY: Duration = Duration::from_secs(70);
 /// The time for which a store with this setup may rightly refuse new clients. Each operation of
 /// unknown outcome leaves a session behind, and these can take all of a small number.
 pub fn refusal_time(setup: &Setup) -> Duration {
-    let is_small = setup.least(&SESSIONS).is_some_and(|least| least < SESSIONS.plain[0]);
+    let is_small = setup.min_value(&SESSIONS).is_some_and(|least| least < SESSIONS.plain[0]);
     if is_small { SESSION_EXPIRY } else { Duration::ZERO }
 }
 
 /// Whether a store with this setup has too few sessions or connections for extra clients.
 pub fn lacks_room_for_spares(setup: &Setup) -> bool {
     let is_small =
-        |limit: &&super::Parameter| setup.least(limit).is_some_and(|it| it < limit.plain[0]);
+        |limit: &&super::Parameter| setup.min_value(limit).is_some_and(|it| it < limit.plain[0]);
     [&SESSIONS, &CONNECTIONS].iter().any(is_small)
 }
 
@@ -54,21 +54,21 @@ pub fn is_refusal_of_sessions(error: &str) -> bool {
 
 /// Draws the setup of a run with a workload of this interface.
 pub fn draw(seed: u64, spec: &SetupSpec, interface: Interface) -> Setup {
-    adjust(Setup::from_seed(PARAMETERS, spec, seed), interface)
+    set_dependent_parameters(Setup::from_seed(PARAMETERS, spec, seed), interface)
 }
 
 /// Lifts limits of sessions and connections that this number of `clients` would use up by themselves. Some of them
 /// could then never be served.
 pub fn make_room(setup: &mut Setup, clients: usize) {
     for limit in [&SESSIONS, &CONNECTIONS] {
-        if setup.least(limit).is_some_and(|least| least < 2 * clients as u64) {
+        if setup.min_value(limit).is_some_and(|least| least < 2 * clients as u64) {
             setup.set(limit, limit.plain[0]);
         }
     }
 }
 
 /// Sets the parameters that depend on others or on the workload.
-pub fn adjust(mut setup: Setup, interface: Interface) -> Setup {
+pub fn set_dependent_parameters(mut setup: Setup, interface: Interface) -> Setup {
     let of_single_keys = [Interface::Register, Interface::SizedRegister, Interface::KeyValue];
     if !of_single_keys.contains(&interface) {
         // Scans, watches and transactions need all keys in one group.

@@ -52,7 +52,7 @@ impl Admin for Operators {
                 return Ok(Vec::new());
             }
             let list = list_groups(nodes, patience).await?;
-            added_in(&list, self.groups, self.added_groups).ok_or_else(|| AdminError {
+            new_group_numbers(&list, self.groups, self.added_groups).ok_or_else(|| AdminError {
                 what: "wait for the groups that --setup adds".to_owned(),
                 reason: "they are not complete yet".to_owned(),
             })
@@ -79,7 +79,7 @@ impl Admin for Operators {
 
     fn prepare_join(&self, node: NodeId) {
         if let Some(ids) = &self.ids {
-            ids.join(node);
+            ids.adopt_current_ids(node);
         }
     }
 
@@ -145,7 +145,11 @@ pub(super) async fn list_groups(
 
 /// The groups after the `first` ones, if there are `wanted` of them and no addition is under way.
 /// The number of an abandoned group is not used again, so the numbers can have gaps.
-pub(super) fn added_in(list: &ListGroupsResponse, first: u16, wanted: u64) -> Option<Vec<u32>> {
+pub(super) fn new_group_numbers(
+    list: &ListGroupsResponse,
+    first: u16,
+    wanted: u64,
+) -> Option<Vec<u32>> {
     let added = list.groups.iter().map(|group| group.id).filter(|&id| id >= u32::from(first));
     let added: Vec<u32> = added.collect();
     (list.migration.is_empty() && added.len() as u64 >= wanted).then_some(added)
@@ -212,7 +216,11 @@ mod tests {
     fn groups_count_as_added_when_no_addition_is_left() {
         let added = |ids: &[u32], migration: &str| {
             let groups = ids.iter().map(|&id| Group { id, ..Group::default() }).collect();
-            added_in(&ListGroupsResponse { version: 1, groups, migration: migration.into() }, 2, 1)
+            new_group_numbers(
+                &ListGroupsResponse { version: 1, groups, migration: migration.into() },
+                2,
+                1,
+            )
         };
         assert_eq!(added(&[0, 1], ""), None);
         assert_eq!(added(&[0, 1, 2], "copying"), None);

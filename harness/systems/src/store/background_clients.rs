@@ -17,7 +17,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tonic::transport::Endpoint;
 
-use super::admin::{added_in, list_groups};
+use super::admin::{list_groups, new_group_numbers};
 use crate::BackgroundClients;
 use crate::background_clients::Findings;
 use crate::setup::{Setup, processes as parameter};
@@ -110,7 +110,7 @@ async fn add_groups(nodes: BTreeMap<NodeId, SocketAddr>, shards: u16, wanted: u6
     let mut client = client(&Vec::from_iter(nodes.values().copied()), GROUP_PATIENCE);
     loop {
         match list_groups(&nodes, PATIENCE).await {
-            Ok(list) if added_in(&list, shards, wanted).is_some() => return,
+            Ok(list) if new_group_numbers(&list, shards, wanted).is_some() => return,
             Ok(list) if list.migration.is_empty() => match client.add_group().await {
                 Ok(group) => tracing::info!(group, "added a group"),
                 Err(error) => tracing::info!("add a group: {error}"),

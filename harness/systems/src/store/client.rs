@@ -52,7 +52,7 @@ impl StoreClient {
     }
 
     /// A client with its own session on a shared connection.
-    pub(super) fn sharing(self, shared: SharedConnections) -> StoreClient {
+    pub(super) fn with_shared_connections(self, shared: SharedConnections) -> StoreClient {
         StoreClient { shared: Some(shared), ..self }
     }
 

@@ -104,7 +104,7 @@ impl System for Store {
         workload: &'static Workload,
     ) -> Box<dyn Client> {
         let client = StoreClient::new(address, workload.interface, self.options.read_mode);
-        Box::new(client.sharing(self.spares.clone()))
+        Box::new(client.with_shared_connections(self.spares.clone()))
     }
 
     fn has_cheap_clients(&self) -> bool {
@@ -131,7 +131,9 @@ impl System for Store {
     }
 
     fn progress(&self, address: SocketAddr) -> BoxFuture<'_, Option<BTreeMap<String, u64>>> {
-        Box::pin(async move { Some(replica::applied(&self.monitor.groups(address).await?)) })
+        Box::pin(
+            async move { Some(replica::applied_indexes(&self.monitor.groups(address).await?)) },
+        )
     }
 
     fn client(&self, _node: NodeId, address: SocketAddr, interface: Interface) -> Box<dyn Client> {

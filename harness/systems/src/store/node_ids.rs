@@ -40,7 +40,7 @@ impl NodeIds {
     }
 
     /// Puts the current ids into the command line of a node.
-    pub(super) fn join(&self, node: NodeId) {
+    pub(super) fn adopt_current_ids(&self, node: NodeId) {
         let mut state = self.lock();
         let current = state.current.clone();
         state.at_join.insert(node, current);
@@ -64,12 +64,12 @@ mod tests {
     fn a_new_id_is_only_in_the_command_lines_of_nodes_that_join_afterwards() {
         let ids = NodeIds::default();
         let [one, two, three] = [1, 2, 3].map(NodeId);
-        ids.join(three);
+        ids.adopt_current_ids(three);
         ids.renumber(two);
-        ids.join(two);
+        ids.adopt_current_ids(two);
         assert_eq!([one, two, three].map(|node| ids.known_to(node, two)), [2, 100_002, 2]);
         assert_eq!((ids.current(one), node_of(ids.current(two))), (1, Some(two)));
-        ids.join(three);
+        ids.adopt_current_ids(three);
         assert_eq!(ids.known_to(three, two), 100_002);
     }
 }

@@ -9,7 +9,7 @@ use proto::client::{Client, ClientError, Keys, ReadMode};
 use crate::{MemberList, ReplicaState};
 
 /// The last applied entry of each group that has a replica on this node.
-pub(super) fn applied(statuses: &[StatusResponse]) -> BTreeMap<String, u64> {
+pub(super) fn applied_indexes(statuses: &[StatusResponse]) -> BTreeMap<String, u64> {
     let position =
         |status: &StatusResponse| (format!("group {}, entry", status.group), status.applied);
     statuses.iter().map(position).collect()

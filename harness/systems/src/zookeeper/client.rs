@@ -63,7 +63,7 @@ impl ZooKeeperClient {
             })?,
         };
         let result = self.run(&mut session, invocation, &change).await;
-        self.seen = session.seen();
+        self.seen = session.last_seen_zxid();
         // After a connection error a late reply could be taken for that of a later request.
         if !matches!(&result, Err(failure) if failure.is_in_doubt()) {
             self.session = Some(session);
@@ -131,7 +131,7 @@ impl Client for ZooKeeperClient {
 
 /// The path prefix of the run's data; empty if the harness started the cluster.
 pub(super) fn root(access: &Access) -> String {
-    access.space().map_or(String::new(), |space| format!("/{space}"))
+    access.namespace().map_or(String::new(), |space| format!("/{space}"))
 }
 
 /// Writes a path, creating it if needed. Paths are never removed, so a `set` after `NodeExists` finds the path.

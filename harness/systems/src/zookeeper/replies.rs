@@ -18,7 +18,7 @@ fn case(reply: &'static str, error: i32, recorded: EventKind, because: &'static 
     Case { operation: WRITE, reply, bytes, recorded, because }
 }
 
-pub(crate) fn played() -> MockServer {
+pub(crate) fn mock_server() -> MockServer {
     use EventKind::{Fail, Info, Ok as Done};
     MockServer {
         system: "ZooKeeper",

@@ -124,7 +124,7 @@ impl Session {
     }
 
     /// Id of the newest transaction that this session has seen.
-    pub(super) fn seen(&self) -> i64 {
+    pub(super) fn last_seen_zxid(&self) -> i64 {
         self.seen
     }
 
@@ -265,7 +265,7 @@ mod tests {
         answer.extend([0; 32]);
         let mut session = session_with(answer).await;
         assert_eq!(session.get("/a").await.unwrap(), (b"ab".to_vec(), 5));
-        assert_eq!(session.seen(), 9);
+        assert_eq!(session.last_seen_zxid(), 9);
     }
 
     #[tokio::test]

@@ -55,7 +55,7 @@ impl Kind {
     ];
 
     /// Its word in a trigger.
-    pub fn word(self) -> &'static str {
+    pub fn keyword(self) -> &'static str {
         Kind::WORDS[self as usize].1
     }
 
@@ -201,6 +201,6 @@ mod tests {
 
     #[test]
     fn every_kind_has_its_word() {
-        assert!(Kind::WORDS.iter().all(|(kind, word)| kind.word() == *word));
+        assert!(Kind::WORDS.iter().all(|(kind, word)| kind.keyword() == *word));
     }
 }

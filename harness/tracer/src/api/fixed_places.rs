@@ -25,7 +25,7 @@ pub struct FixedPlaces {
 
 impl FixedPlaces {
     /// Translates an absolute host path to its path inside a simulation.
-    pub fn inside(&self, path: &Path) -> PathBuf {
+    pub fn simulated_path(&self, path: &Path) -> PathBuf {
         if self.program.as_deref() == Some(path) {
             return PROGRAM.into();
         }
@@ -90,7 +90,7 @@ mod tests {
             ("/ci/db/tool", PROGRAM.to_owned()),
             ("/ci/db2/server", "/ci/db2/server".to_owned()),
         ] {
-            assert_eq!(places.inside(outside.as_ref()), Path::new(&inside));
+            assert_eq!(places.simulated_path(outside.as_ref()), Path::new(&inside));
             assert_eq!(places.outside(inside.as_ref()), Path::new(outside));
         }
     }

@@ -55,7 +55,9 @@ pub(crate) fn own_hosts() -> Option<&'static Hosts> {
 /// The addresses and names of this simulation's nodes.
 pub(crate) fn hosts() -> &'static Hosts {
     static USUAL: OnceLock<Hosts> = OnceLock::new();
-    own_hosts().unwrap_or_else(|| USUAL.get_or_init(|| Hosts::usual(u16::from(FIRST_PROGRAM) - 1)))
+    own_hosts().unwrap_or_else(|| {
+        USUAL.get_or_init(|| Hosts::with_default_addresses(u16::from(FIRST_PROGRAM) - 1))
+    })
 }
 
 /// The address of a node. Outside of the tracer it is the usual one, whatever

@@ -109,7 +109,7 @@ impl Trigger {
     }
 
     /// Whether an event of the trigger's kind with this name matches.
-    pub fn fits(&self, name: &str) -> bool {
+    pub fn matches_name(&self, name: &str) -> bool {
         match self.kind {
             Kind::Call => crate::functions::is_named(name, &self.name),
             Kind::Role | Kind::Message => self.name.is_empty() || self.name == name,
@@ -121,7 +121,7 @@ impl Trigger {
     }
 
     /// The reason why a fault with this effect cannot begin here, if there is one.
-    pub fn refusal(&self, effect: Effect) -> Option<&'static str> {
+    pub fn refusal_reason(&self, effect: Effect) -> Option<&'static str> {
         Some(match self.kind {
             _ if self.number == 0 => "events are counted from 1",
             _ if self.is_torn && effect != Effect::PowerLoss => "only a power loss tears writes",
@@ -149,7 +149,7 @@ impl Trigger {
 impl fmt::Display for Trigger {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let side = if self.is_after { "after" } else { "before" };
-        write!(formatter, "{}, {side} {}", SCOPES[self.scope as usize].1, self.kind.word())?;
+        write!(formatter, "{}, {side} {}", SCOPES[self.scope as usize].1, self.kind.keyword())?;
         if self.number != 1 || self.name.is_empty() {
             write!(formatter, " {}", self.number)?;
         }
@@ -272,7 +272,7 @@ mod tests {
     #[test]
     fn a_whole_path_fits_no_file_below_it() {
         let fits = |trigger: Trigger| {
-            ["state/7", "state/7/LOG", "state/LOCK"].map(|name| trigger.fits(name))
+            ["state/7", "state/7/LOG", "state/LOCK"].map(|name| trigger.matches_name(name))
         };
         for name in ["state/*", "state/7"] {
             assert_eq!(fits(Trigger::after_named(Kind::Sync, name)), [true, false, false]);
@@ -309,7 +309,7 @@ mod tests {
             ("thread, after sync", Effect::Cut, "only a pause"),
             ("one, after call: f", Effect::Kill, "before call: NAME"),
         ] {
-            let refusal = |trigger: Trigger| trigger.refusal(effect).unwrap().to_owned();
+            let refusal = |trigger: Trigger| trigger.refusal_reason(effect).unwrap().to_owned();
             let error = text.parse().map_or_else(|error| error, refusal);
             assert!(error.contains(part), "{text}: {error}");
         }

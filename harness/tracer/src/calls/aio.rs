@@ -15,7 +15,7 @@ use libc::*;
 
 use super::file_io::Transfer;
 use super::syncs::Syncing;
-use super::time::duration;
+use super::time::read_timespec_nanos;
 use super::{answer, refuse};
 use crate::WorldError;
 use crate::tracer::tables::{Id, Next, State, Wait};
@@ -156,12 +156,14 @@ impl World {
             return refuse(EAGAIN);
         }
         let Some(open) = self.open_file(id, descriptor)?.filter(|_| operation != POLL) else {
-            self.process_of(id)?.copy(descriptor as i32)?;
-            return self.refused(id, "AIO that polls, or is not for a file", EINVAL);
+            self.process_of(id)?.duplicate_descriptor(descriptor as i32)?;
+            return self.refuse_call(id, "AIO that polls, or is not for a file", EINVAL);
         };
         let eventfd = match notice & HAS_EVENTFD {
             0 => None,
-            _ => Some(File::from(self.process_of(id)?.copy((notice >> 32) as i32)?)),
+            _ => {
+                Some(File::from(self.process_of(id)?.duplicate_descriptor((notice >> 32) as i32)?))
+            }
         };
         // An eventfd has no file type. A write to another descriptor could block the tracer.
         if let Some(eventfd) = &eventfd
@@ -209,9 +211,9 @@ impl World {
             return refuse(EINVAL);
         }
         if number == SYS_io_pgetevents && signals != 0 && tracee.read_words(signals)? != [0] {
-            return self.refused(id, "io_pgetevents with a signal mask", ENOSYS);
+            return self.refuse_call(id, "io_pgetevents with a signal mask", ENOSYS);
         }
-        let timeout = if timeout == 0 { None } else { Some(duration(tracee, timeout)?) };
+        let timeout = if timeout == 0 { None } else { Some(read_timespec_nanos(tracee, timeout)?) };
         let deadline = self.deadline(id, timeout);
         let may_wait = deadline > self.clock.now;
         let context = self.context(key)?;
@@ -223,7 +225,10 @@ impl World {
         let words: Vec<u64> = context.events.iter().take(count).flatten().copied().collect();
         tracee.write_words(address, &words)?;
         context.events.drain(..count);
-        self.saw(id, &Vec::from_iter(words.iter().flat_map(|word| word.to_le_bytes())));
+        self.record_call_data(
+            id,
+            &Vec::from_iter(words.iter().flat_map(|word| word.to_le_bytes())),
+        );
         answer(count as i64)
     }
 

@@ -30,7 +30,7 @@ impl World {
         key: u64,
     ) -> Result<Action, Trouble> {
         let (tracee, arguments) = self.call_of(id)?;
-        let file = self.process_of(id)?.copy(arguments[0] as i32)?;
+        let file = self.process_of(id)?.duplicate_descriptor(arguments[0] as i32)?;
         let is_many = matches!(number, SYS_sendmmsg | SYS_recvmmsg);
         let count = if is_many { u64::from(arguments[2] as u32).min(MESSAGES_MAX) } else { 1 };
         for index in 0..count {
@@ -80,14 +80,14 @@ impl World {
             message.buffers.iter().map(|buffer| read_bytes(tracee, *buffer)).collect();
         let data = parts?.concat();
         let length = data.len();
-        self.saw(id, &data);
+        self.record_call_data(id, &data);
         let socket = self.network.socket(key)?;
         if socket.protocol == Protocol::Netlink {
             let port = self.process_of(id)?.inside.cast_unsigned();
             if self.network.ask_netlink((key, file.as_fd()), port, &data)? {
                 return Ok(length);
             }
-            return self.refused(id, "a netlink request", EOPNOTSUPP);
+            return self.refuse_call(id, "a netlink request", EOPNOTSUPP);
         }
         let to = match message.address {
             (0, _) | (_, 0) => None,
@@ -102,7 +102,7 @@ impl World {
             }
         };
         if to.is_some_and(|to| to.ip().is_multicast()) {
-            return self.refused(id, "multicast", ENETUNREACH);
+            return self.refuse_call(id, "multicast", ENETUNREACH);
         }
         let [at, size] =
             message.header.map_or(Ok([0; 2]), |header| tracee.read_words(header + CONTROL))?;
@@ -143,7 +143,7 @@ impl World {
                 (i32::from(!rest.is_empty()) * MSG_TRUNC) | (i32::from(is_cut) * MSG_CTRUNC);
             tracee.write(header + FLAGS, &flags.to_ne_bytes())?;
         }
-        self.saw(id, &data);
+        self.record_call_data(id, &data);
         Ok(Some(data.len() - if message.flags & MSG_TRUNC == 0 { rest.len() } else { 0 }))
     }
 

@@ -36,7 +36,7 @@ impl World {
         if let Some(known) = process.descriptors.get(&descriptor) {
             return Ok(Some(*known));
         }
-        let Ok(file) = process.copy(descriptor) else { return Ok(None) };
+        let Ok(file) = process.duplicate_descriptor(descriptor) else { return Ok(None) };
         let status = fstat(&file)?;
         let key = status.st_ino;
         let kind = match status.st_mode & S_IFMT {
@@ -83,7 +83,7 @@ impl World {
     }
 
     /// fcntl(2) and ioctl(2).
-    pub(super) fn control(&mut self, id: Id, number: i64) -> Result<Action, Trouble> {
+    pub(super) fn fcntl_or_ioctl(&mut self, id: Id, number: i64) -> Result<Action, Trouble> {
         let (tracee, [descriptor, command, value, ..]) = self.call_of(id)?;
         let descriptor = descriptor as i32;
         let command = u64::from(command as u32);

@@ -44,7 +44,7 @@ impl World {
     /// Notes the events of a thread's current call. Returns whether the call must wait, or its thread
     /// is gone, because a triggered fault came first.
     pub(crate) fn observe_call(&mut self, id: Id) -> Result<bool, WorldError> {
-        if !self.heeds(|_| true) {
+        if !self.needs_events(|_| true) {
             return Ok(false);
         }
         let Some(thread) = self.threads.get_mut(&id) else { return Ok(false) };
@@ -54,18 +54,18 @@ impl World {
         }
         let node = thread.node;
         if self.process_of(id).is_ok_and(|process| process.is_launcher) {
-            return Ok(self.triggered_faults.holds(node, id));
+            return Ok(self.triggered_faults.is_blocking_thread(node, id));
         }
         // The kernel reports bad arguments.
         for (kind, name) in self.events_of_call(id).unwrap_or_default() {
             if let Some(fault) = self.observe(Occurrence { node, thread: Some(id), kind, name })? {
-                self.triggered_faults.follow(fault, id);
+                self.triggered_faults.fire_after_call(fault, id);
             }
             if !self.threads.contains_key(&id) {
                 return Ok(true);
             }
         }
-        Ok(self.triggered_faults.holds(node, id))
+        Ok(self.triggered_faults.is_blocking_thread(node, id))
     }
 
     fn events_of_call(&mut self, id: Id) -> Result<Vec<(Kind, String)>, Trouble> {
@@ -84,14 +84,14 @@ impl World {
                 let mut lines = Vec::new();
                 for (address, length) in message()?.buffers {
                     let bytes = read_bytes(tracee, (address, length.min(LOGGED_MAX)))?;
-                    lines.extend(self.observing.lines(node, &bytes));
+                    lines.extend(self.observing.take_complete_lines(node, &bytes));
                 }
                 return Ok(lines.into_iter().map(|line| (Kind::Log, line)).collect());
             }
-            _ if !self.heeds(Kind::is_of_socket) => None,
-            (tables::Kind::Tcp(_), _) => {
-                self.network.peer_node(self.process_of(id)?.copy(descriptor)?.as_fd())
-            }
+            _ if !self.needs_events(Kind::is_of_socket) => None,
+            (tables::Kind::Tcp(_), _) => self
+                .network
+                .peer_node(self.process_of(id)?.duplicate_descriptor(descriptor)?.as_fd()),
             (tables::Kind::Datagram(key), _) => {
                 let to = match message()?.address {
                     (0, _) => self.network.socket(key)?.peer,
@@ -118,7 +118,7 @@ impl World {
         id: Id,
         open: Option<&OpenFile>,
     ) -> Result<Option<usize>, WorldError> {
-        if !self.heeds(|kind| kind == Kind::Sync) {
+        if !self.needs_events(|kind| kind == Kind::Sync) {
             return Ok(None);
         }
         let path = open.and_then(|open| {

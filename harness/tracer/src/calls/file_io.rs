@@ -194,7 +194,7 @@ impl World {
                 rest = later;
             }
             if self.options.full_log {
-                self.saw(id, data);
+                self.record_call_data(id, data);
             }
             let at = self.record_write(open, write)?;
             let part = iovec { iov_base: data.as_mut_ptr().cast(), iov_len: data.len() };
@@ -209,7 +209,7 @@ impl World {
         let range = at..at + written.cast_unsigned();
         let mut target = None;
         if let Some(file) = &open.on_disk {
-            self.disks.get(file.node)?.wrote(file.inode.number, range.clone())?;
+            self.disks.get(file.node)?.record_write_done(file.inode.number, range.clone())?;
             target = Some((file.node, vec![SyncTarget::Range(file.inode.number, range)]));
         }
         if written == 0 || !write.syncs(open)? {
@@ -237,7 +237,7 @@ impl World {
                 rest = later;
             }
             if self.options.full_log {
-                self.saw(id, &data[..length]);
+                self.record_call_data(id, &data[..length]);
             }
             Ok(length as i64)
         })
@@ -277,14 +277,14 @@ impl World {
         if target.flags()? & (O_DSYNC | O_DIRECT) != 0 || self.is_mapped(&target) {
             let what = "a copy by the kernel to a mapped, direct or synchronous file on a disk that \
                         can fail";
-            return self.refused(id, what, EINVAL);
+            return self.refuse_call(id, what, EINVAL);
         }
         let offset = |open: &OpenFile, address| match address {
             0 => open.position(),
             _ => tracee.read_words(address).map(|[offset]| offset),
         };
         let available = match self.open_file(id, source)? {
-            None => waiting_bytes(&self.process_of(id)?.copy(source as i32)?),
+            None => waiting_bytes(&self.process_of(id)?.duplicate_descriptor(source as i32)?),
             Some(source) => {
                 let metadata = source.descriptor.metadata()?;
                 if number == SYS_copy_file_range && metadata.dev() != file.file.metadata()?.dev() {

@@ -86,7 +86,7 @@ impl World {
         let dated = self.named_path(id).filter(|path| !is_changed && has_compiled_form(path));
         if let Some(path) = dated.map(Path::to_owned) {
             if is_input(&path) {
-                self.files.of_host.note(&path, Use::Time);
+                self.files.of_host.record_use(&path, Use::Time);
             }
             times.modified = Time::from(status.modified.cast_signed()) * Time::from(SECOND);
         }
@@ -218,13 +218,13 @@ impl World {
         if let Some(change) = for_log {
             change(&mut words);
         }
-        self.saw(id, words.map(u64::to_le_bytes).as_flattened());
+        self.record_call_data(id, words.map(u64::to_le_bytes).as_flattened());
         Ok(())
     }
 
     /// getdents64(2). A shared temporary folder lists only the simulation's own files, unless a program has read a host
     /// file there and may look for its neighbours.
-    pub(super) fn list(&mut self, id: Id) -> Result<Action, Trouble> {
+    pub(super) fn getdents(&mut self, id: Id) -> Result<Action, Trouble> {
         let Some(path) = self.named_path(id).map(Path::to_owned) else { return perform() };
         let shared = SHARED_TEMPORARY.iter().find(|shared| path == Path::new(shared));
         if shared.is_some_and(|shared| !self.files.temporary_in_use.contains(shared)) {
@@ -233,7 +233,7 @@ impl World {
         if is_input(&path) {
             // A new file in the project is no change of an input, unless a program uses it.
             let used = if is_of_project(&path) { Use::Status } else { Use::Content };
-            self.files.of_host.note(&path, used);
+            self.files.of_host.record_use(&path, used);
         } else if is_of_proc(&path) || self.fixed_places.is_none() && !is_of_root(&path) {
             return perform();
         }
@@ -265,7 +265,9 @@ impl World {
         for entry in fs::read_dir(path)?.flatten() {
             let Ok(metadata) = entry.metadata() else { continue };
             entries.extend(
-                self.files.changed(key(&metadata)).map(|known| (known.number, entry.file_name())),
+                self.files
+                    .changed_file(key(&metadata))
+                    .map(|known| (known.number, entry.file_name())),
             );
         }
         entries.sort_unstable();
@@ -280,7 +282,7 @@ impl World {
         entries: Vec<(u64, OsString)>,
     ) -> Result<Action, Trouble> {
         let (tracee, [descriptor, at, room, ..]) = self.call_of(id)?;
-        let mut folder = File::from(self.process_of(id)?.copy(descriptor as i32)?);
+        let mut folder = File::from(self.process_of(id)?.duplicate_descriptor(descriptor as i32)?);
         let from = folder.stream_position()?;
         let mut last = from;
         let mut bytes = Vec::new();
@@ -313,7 +315,7 @@ impl World {
         tracee.write(at, &bytes)?;
         folder.seek(SeekFrom::Start(last))?;
         if !is_of_project(path) {
-            self.saw(id, &bytes);
+            self.record_call_data(id, &bytes);
         }
         answer(bytes.len() as i64)
     }
@@ -323,7 +325,9 @@ impl World {
         let (tracee, [descriptor, at, ..]) = self.call_of(id)?;
         let mut entries = vec![0; usize::try_from(length).unwrap_or(0)];
         tracee.read(at, &mut entries)?;
-        let device = File::from(self.process_of(id)?.copy(descriptor as i32)?).metadata()?.dev();
+        let device = File::from(self.process_of(id)?.duplicate_descriptor(descriptor as i32)?)
+            .metadata()?
+            .dev();
         // The kernel numbers the entries of /proc anew whenever they leave its cache.
         let is_proc = self.named_path(id).is_some_and(is_of_proc);
         let mut rest = entries.as_mut_slice();
@@ -341,7 +345,7 @@ impl World {
             entry[..8].copy_from_slice(&number.to_le_bytes());
         }
         tracee.write(at, &entries)?;
-        self.saw(id, &entries);
+        self.record_call_data(id, &entries);
         Ok(())
     }
 }

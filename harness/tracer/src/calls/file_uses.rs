@@ -137,7 +137,8 @@ impl World {
 
     fn is_assertion_pipe(&self, id: Id, descriptor: u64) -> bool {
         let Ok(thread) = self.caller(id) else { return false };
-        let file = self.enclosure.link(thread.tracee.0, &format!("fd/{}", descriptor as i32));
+        let file =
+            self.enclosure.read_proc_link(thread.tracee.0, &format!("fd/{}", descriptor as i32));
         file.is_ok_and(|path| ::record::is_assertion_pipe(&path))
     }
 
@@ -177,7 +178,7 @@ impl World {
         };
         if name.1 != 0 && is_input(&path) && !is_own_bytecode(&path) {
             let used = if matches!(effect, Effect::Executes) { Use::Content } else { Use::Status };
-            self.files.of_host.note(&path, used);
+            self.files.of_host.record_use(&path, used);
         }
         match effect {
             Effect::Opens(flags) => {
@@ -190,13 +191,13 @@ impl World {
                 if let Some(other) =
                     self.absolute(id, other).filter(|it| is_input(it) && !is_own_bytecode(it))
                 {
-                    self.files.of_host.note(&other, Use::Content);
+                    self.files.of_host.record_use(&other, Use::Content);
                 }
             }
             _ => {}
         }
         if matches!(effect, Effect::Opens(_) | Effect::Executes) {
-            self.saw(id, path.as_os_str().as_bytes());
+            self.record_call_data(id, path.as_os_str().as_bytes());
         }
         let source =
             if let Effect::Moves(other) = effect { self.absolute(id, other) } else { None };
@@ -255,21 +256,21 @@ impl World {
             }
             Effect::Removes => self.note_entry(path, now)?,
             Effect::Links(other) | Effect::Moves(other) => {
-                self.files.change(key(&path.symlink_metadata()?), now);
+                self.files.record_status_change(key(&path.symlink_metadata()?), now);
                 self.note_entry(path, now)?;
                 if let (Effect::Moves(_), Some(before)) = (effect, self.absolute(id, other)) {
                     self.note_entry(&before, now)?;
                 }
             }
-            Effect::Truncates => self.files.modify(key(&path.metadata()?), now),
+            Effect::Truncates => self.files.record_content_change(key(&path.metadata()?), now),
             Effect::ChangesStatus => {
                 let file = self.changed_file(id, name, path)?;
-                self.files.change(file, now);
+                self.files.record_status_change(file, now);
             }
             Effect::SetsTimes(address, unit) => {
                 let [accessed, modified] = self.given_times(id, address, unit)?;
                 let file = self.changed_file(id, name, path)?;
-                let times = self.files.change(file, now);
+                let times = self.files.record_status_change(file, now);
                 times.accessed = accessed.unwrap_or(times.accessed);
                 times.modified = modified.unwrap_or(times.modified);
             }
@@ -289,7 +290,8 @@ impl World {
         if !call.creates && flags & O_TRUNC == 0 && !is_read {
             return Ok(());
         }
-        let metadata = File::from(self.process_of(id)?.copy(descriptor as i32)?).metadata()?;
+        let metadata =
+            File::from(self.process_of(id)?.duplicate_descriptor(descriptor as i32)?).metadata()?;
         let (file, now) = (key(&metadata), self.file_time(id));
         if !metadata.is_file() {
             return Ok(());
@@ -299,12 +301,12 @@ impl World {
                 self.note_entry(path, now)?;
             }
         } else if flags & O_TRUNC != 0 {
-            self.files.modify(file, now);
-        } else if self.files.changed(file).is_some() {
+            self.files.record_content_change(file, now);
+        } else if self.files.changed_file(file).is_some() {
             // It may still have bytes of the machine's file, as after an append.
-            self.files.of_host.note(path, Use::Content);
+            self.files.of_host.record_use(path, Use::Content);
         } else {
-            self.files.of_host.note(path, Use::Content);
+            self.files.of_host.record_use(path, Use::Content);
             let shared =
                 SHARED_TEMPORARY.iter().find(|shared| path.parent() == Some(shared.as_ref()));
             self.files.temporary_in_use.extend(shared);
@@ -313,7 +315,7 @@ impl World {
                 let known = self.files.get(file);
                 let content = known.content.map_or_else(|| hash_file(path), Ok)?;
                 known.content = Some(content);
-                self.saw(id, &content.to_le_bytes());
+                self.record_call_data(id, &content.to_le_bytes());
             }
         }
         Ok(())
@@ -321,7 +323,7 @@ impl World {
 
     /// Notes that the folder of this path has gained or lost the entry.
     fn note_entry(&mut self, path: &Path, now: Time) -> Result<(), Trouble> {
-        self.files.modify(key(&fs::metadata(path.parent().unwrap_or(path))?), now);
+        self.files.record_content_change(key(&fs::metadata(path.parent().unwrap_or(path))?), now);
         Ok(())
     }
 
@@ -329,7 +331,7 @@ impl World {
     pub(crate) fn note_modified(&mut self, id: Id, descriptor: u64) -> Result<(), Trouble> {
         if let Opened::File(file) = self.opened(id, descriptor)? {
             let now = self.file_time(id);
-            self.files.modify(file, now);
+            self.files.record_content_change(file, now);
             let node = self.node_of(id);
             if !self.observing.is_log(node, file) {
                 self.observing.note_change(node);
@@ -396,14 +398,18 @@ impl World {
         let given = Path::new(OsStr::from_bytes(&given));
         let base = match folder as i32 {
             _ if given.is_absolute() => PathBuf::new(),
-            AT_FDCWD => self.enclosure.link(tracee.0, "cwd").ok()?,
-            descriptor => self.enclosure.link(tracee.0, &format!("fd/{descriptor}")).ok()?,
+            AT_FDCWD => self.enclosure.read_proc_link(tracee.0, "cwd").ok()?,
+            descriptor => {
+                self.enclosure.read_proc_link(tracee.0, &format!("fd/{descriptor}")).ok()?
+            }
         };
         let path: PathBuf = base.join(given).components().collect();
         let process = self.process_of(id).ok().filter(|_| path.is_absolute())?;
         Some(match &process.root {
             None => self.find_on_machine(id, path),
-            Some(root) if given.is_absolute() => root.find(&self.enclosure, process.inside, &path),
+            Some(root) if given.is_absolute() => {
+                root.tracer_path(&self.enclosure, process.inside, &path)
+            }
             Some(_) => self.behind_link(id, path),
         })
     }
@@ -413,13 +419,13 @@ impl World {
         let Ok(Process { root: Some(root), inside, .. }) = self.process_of(id) else {
             return self.find_on_machine(id, target);
         };
-        root.find(&self.enclosure, *inside, &root.inner_path(&target))
+        root.tracer_path(&self.enclosure, *inside, &root.inner_path(&target))
     }
 
     /// Translates a path as the caller's node sees it into the path at which the tracer finds the file.
     pub(super) fn find_on_machine(&self, id: Id, path: PathBuf) -> PathBuf {
         match self.machines.get(&self.node_of(id)) {
-            Some(machine) => machine.find(path),
+            Some(machine) => machine.tracer_path(path),
             None => path,
         }
     }
@@ -448,7 +454,7 @@ impl World {
             let length = length.min(RANDOM_MAX - total);
             let bytes = self.random_bytes(self.node_of(id), length as usize);
             tracee.write(address, &bytes)?;
-            self.saw(id, &bytes);
+            self.record_call_data(id, &bytes);
             total += length;
         }
         answer(total.cast_signed())

@@ -27,13 +27,13 @@ impl World {
     pub(super) fn open(&mut self, id: Id, number: i64) -> Result<Action, Trouble> {
         let path = self.named_path(id).filter(|path| is_of_proc(path));
         let Some(path) = path.map(Path::to_owned) else { return perform() };
-        let Some(mut content) = self.stand_in(id, &path)? else { return perform() };
+        let Some(mut content) = self.substitute_content(id, &path)? else { return perform() };
         // It has the ids of the user. Its length decides the number of reads.
         if self.fixed_places.is_some() && path.ends_with("status") {
             let missing = STATUS_BYTES.saturating_sub(content.len());
             content += &format!("Padding:\t{}\n", "0".repeat(missing));
         } else {
-            self.saw(id, content.as_bytes());
+            self.record_call_data(id, content.as_bytes());
         }
         let file = stand_in_file(id);
         fs::write(&file, &content)?;
@@ -54,14 +54,15 @@ impl World {
     }
 
     /// Emulates fallocate(2) without using the memory that it would take.
-    pub(super) fn allocate(&mut self, id: Id) -> Result<Action, Trouble> {
+    pub(super) fn fallocate(&mut self, id: Id) -> Result<Action, Trouble> {
         let (_, [descriptor, mode, offset, length, ..]) = self.call_of(id)?;
         let mode = mode as i32;
         if mode & !FALLOC_FL_KEEP_SIZE != 0 {
             return perform();
         }
         if mode == 0 {
-            let file = fs::File::from(self.process_of(id)?.copy(descriptor as i32)?);
+            let file =
+                fs::File::from(self.process_of(id)?.duplicate_descriptor(descriptor as i32)?);
             let size = file.metadata()?.len();
             if offset + length > size {
                 file.set_len(offset + length)?;

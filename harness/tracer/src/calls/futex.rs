@@ -2,7 +2,7 @@
 
 use libc::*;
 
-use super::time::duration;
+use super::time::read_timespec_nanos;
 use super::{answer, refuse};
 use crate::scheduler::threads::FutexKey as Key;
 use crate::tracer::tables::{Id, Next, State, Wait};
@@ -31,12 +31,13 @@ impl World {
                 }
                 let timeout = match timeout {
                     0 => None,
-                    at if wait == FUTEX_WAIT => Some(duration(tracee, at)?),
+                    at if wait == FUTEX_WAIT => Some(read_timespec_nanos(tracee, at)?),
                     at => {
                         let is_wall = operation & FUTEX_CLOCK_REALTIME != 0;
                         let clock = if is_wall { CLOCK_REALTIME } else { CLOCK_MONOTONIC };
-                        let until = duration(tracee, at)?;
-                        let when = self.clock.when(self.node_of(id), clock as u64, until);
+                        let until = read_timespec_nanos(tracee, at)?;
+                        let when =
+                            self.clock.simulated_time_of(self.node_of(id), clock as u64, until);
                         Some(when - self.clock.now)
                     }
                 };
@@ -58,7 +59,7 @@ impl World {
                 answer(woken + self.move_futex(key, to, timeout as u32))
             }
             FUTEX_WAKE_OP => self.wake_operation(id, key, count),
-            _ => self.refused(id, "futex with priority inheritance", ENOSYS),
+            _ => self.refuse_call(id, "futex with priority inheritance", ENOSYS),
         }
     }
 
@@ -69,7 +70,7 @@ impl World {
         if is_private {
             return Ok(own);
         }
-        let maps = self.enclosure.about(thread.tracee.0, "maps")?;
+        let maps = self.enclosure.read_proc_file(thread.tracee.0, "maps")?;
         let maps = String::from_utf8_lossy(&maps);
         // 7f0000000000-7f0000021000 rw-s 00000000 00:01 12345   /dev/shm/x
         let found = maps.lines().find_map(|line| {
@@ -94,7 +95,7 @@ impl World {
     /// Wakes threads in the order in which they began to wait. Returns their number.
     pub(crate) fn wake_futex(&mut self, key: Key, count: usize, wanted: u32) -> i64 {
         let has_bits = |id: &Id| {
-            let wait = self.threads.get(id).and_then(|thread| thread.wait());
+            let wait = self.threads.get(id).and_then(|thread| thread.current_wait());
             matches!(wait, Some(Wait::Futex { bits, .. }) if bits & wanted != 0)
         };
         let woken: Vec<Id> =

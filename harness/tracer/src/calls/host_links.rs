@@ -19,7 +19,9 @@ impl World {
         let follow = |path: &Path| Some(self.find_on_machine(id, self.follow_own_link(path)?));
         let target = std::iter::successors(follow(path), |it| follow(it)).take(LINKS_MAX).last();
         if let Some(target) = target.filter(|it| is_input(it) && !is_own_bytecode(it)) {
-            self.files.of_host.note(&target, if is_read { Use::Content } else { Use::Status });
+            self.files
+                .of_host
+                .record_use(&target, if is_read { Use::Content } else { Use::Status });
         }
     }
 
@@ -27,7 +29,7 @@ impl World {
     fn follow_own_link(&self, path: &Path) -> Option<PathBuf> {
         let link = path.ancestors().find(|part| {
             part.symlink_metadata()
-                .is_ok_and(|it| it.is_symlink() && self.files.changed(key(&it)).is_some())
+                .is_ok_and(|it| it.is_symlink() && self.files.changed_file(key(&it)).is_some())
         })?;
         let target = link.parent()?.join(link.read_link().ok()?);
         Some(target.components().chain(path.strip_prefix(link).ok()?.components()).collect())

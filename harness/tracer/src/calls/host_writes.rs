@@ -20,7 +20,7 @@ impl World {
     pub(super) fn note_write(&mut self, call: &FileCall, result: i64) {
         let errno = -(result.min(0) as i32);
         if let (Some(written), 0 | EACCES | EOVERFLOW | EPERM | EROFS) = (&call.written, errno) {
-            self.files.of_host.note(written, Use::Write(errno));
+            self.files.of_host.record_use(written, Use::Write(errno));
         }
         if errno == EROFS {
             let path = self.outside(&call.path);

@@ -42,7 +42,7 @@ impl World {
     fn shared_parts(&self, id: Id) -> Result<Vec<SharedPart>, Trouble> {
         let (tracee, [address, length, ..]) = self.call_of(id)?;
         let addresses = address..address.saturating_add(length);
-        let maps = self.enclosure.about(tracee.0, "maps")?;
+        let maps = self.enclosure.read_proc_file(tracee.0, "maps")?;
         let maps = String::from_utf8_lossy(&maps);
         Ok(maps.lines().filter_map(|line| shared_part(line, &addresses)).collect())
     }
@@ -73,7 +73,7 @@ impl World {
         }
         for part in self.shared_parts(id)? {
             if let Some(node) = self.disks.node_of(part.device) {
-                self.disks.get(node)?.unprotect(part.file)?;
+                self.disks.get(node)?.mark_mapping_writable(part.file)?;
             }
         }
         Ok(())

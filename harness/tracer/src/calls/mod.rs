@@ -121,7 +121,7 @@ impl World {
             return Ok(action);
         }
         match number {
-            ORDER => self.order(id),
+            ORDER => self.handle_request(id),
             SYS_clock_gettime | SYS_clock_getres | SYS_gettimeofday | SYS_time | SYS_times
             | SYS_getrusage | SYS_sysinfo => self.read_clock(id, number),
             SYS_nanosleep | SYS_clock_nanosleep => self.sleep(id, number),
@@ -150,10 +150,10 @@ impl World {
             SYS_bind | SYS_connect | SYS_listen | SYS_shutdown | SYS_getsockname
             | SYS_getpeername | SYS_setsockopt | SYS_getsockopt => self.at_socket(id, number),
             SYS_open | SYS_openat => self.open(id, number),
-            SYS_getdents64 => self.list(id),
-            SYS_fallocate => self.allocate(id),
+            SYS_getdents64 => self.getdents(id),
+            SYS_fallocate => self.fallocate(id),
             SYS_close | SYS_close_range | SYS_dup2 | SYS_dup3 => self.close(id, number),
-            SYS_ioctl | SYS_fcntl => self.control(id, number),
+            SYS_ioctl | SYS_fcntl => self.fcntl_or_ioctl(id, number),
             SYS_readahead | SYS_fadvise64 => self.count_stop(id).and_then(|()| self.leave()),
             SYS_sched_yield => self.give_way(id),
             SYS_exit | SYS_exit_group => Ok(Action::Go(Next::Leave)),
@@ -167,9 +167,11 @@ impl World {
             // Programs cope without these. They would hide waits from the tracer, or share time
             // and memory with the machine.
             SYS_rseq | SYS_io_uring_setup | SYS_perf_event_open | SYS_userfaultfd
-            | SYS_futex_waitv | SYS_openat2 => self.refused(id, &call_names::name(number), ENOSYS),
+            | SYS_futex_waitv | SYS_openat2 => {
+                self.refuse_call(id, &call_names::name(number), ENOSYS)
+            }
             SYS_ptrace | SYS_sethostname | SYS_clock_settime | SYS_settimeofday | SYS_adjtimex
-            | SYS_clock_adjtime => self.refused(id, &call_names::name(number), EPERM),
+            | SYS_clock_adjtime => self.refuse_call(id, &call_names::name(number), EPERM),
             _ => perform(),
         }
     }
@@ -179,7 +181,7 @@ impl World {
         let (tracee, arguments) = self.call_of(id)?;
         let number = self.caller(id)?.number;
         match number {
-            SYS_execve | SYS_execveat if result == 0 => self.executed(id)?,
+            SYS_execve | SYS_execveat if result == 0 => self.handle_exec(id)?,
             SYS_chroot | SYS_move_mount if result == 0 => self.root_changed(id)?,
             SYS_wait4 | SYS_waitid => self.end_wait(id, result)?,
             SYS_semtimedop | SYS_mq_timedsend | SYS_mq_timedreceive => {
@@ -212,7 +214,7 @@ impl World {
             SYS_read | SYS_recvfrom | SYS_pread64 if result > 0 && self.options.full_log => {
                 let mut bytes = vec![0; usize::try_from(result).unwrap_or(0)];
                 tracee.read(arguments[1], &mut bytes)?;
-                self.saw(id, &bytes);
+                self.record_call_data(id, &bytes);
             }
             _ => {}
         }

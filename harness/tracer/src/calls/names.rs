@@ -142,7 +142,7 @@ impl World {
         if has_own_mounts && !ends_without_name(&path) {
             let Some(mut found) = self.absolute(id, (folder, text)) else { return Ok(None) };
             if let Some(root) = process.root.as_ref().filter(|_| last_link == LastLink::Target) {
-                found = root.follow(&self.enclosure, process.inside, found);
+                found = root.follow_symlinks(&self.enclosure, process.inside, found);
             }
             path = found.into_os_string().into_vec();
         }
@@ -150,7 +150,7 @@ impl World {
             let folder = format!("{}/cwd", thread.0);
             openat(&self.enclosure.proc, folder.as_str(), DIRECTORY, Mode::empty()).ok()
         } else {
-            self.process_of(id)?.copy(folder as i32).ok()
+            self.process_of(id)?.duplicate_descriptor(folder as i32).ok()
         };
         let mut found = folder.and_then(|folder| split(&folder, path));
         for _ in (0..LINKS_MAX).take_while(|_| last_link == LastLink::Target) {
@@ -161,7 +161,7 @@ impl World {
         let Some((directory, name)) = found else { return Ok(None) };
         let directory = Inode::new(directory.into())?;
         let Some(node) = self.disks.node_of(directory.metadata()?.dev()) else { return Ok(None) };
-        let directory = self.disks.get(node)?.tree.meet(directory);
+        let directory = self.disks.get(node)?.tree.record_lookup(directory);
         Ok(Some(Place { node, directory, name }))
     }
 
@@ -231,7 +231,7 @@ impl World {
         let Some(kind) = from.find_kind()? else { return refuse(ENOENT) };
         if flags & !RENAME_NOREPLACE != 0 {
             let what = "renameat2 that exchanges names on a disk that can fail";
-            return self.refused(id, what, EINVAL);
+            return self.refuse_call(id, what, EINVAL);
         }
         match to.find_kind()? {
             Some(_) if flags & RENAME_NOREPLACE != 0 => return refuse(EEXIST),

@@ -123,7 +123,7 @@ impl World {
             return Ok(known.clone());
         }
         // The kernel reports a descriptor that does not exist.
-        let Ok(copy) = process.copy(descriptor) else { return Ok(None) };
+        let Ok(copy) = process.duplicate_descriptor(descriptor) else { return Ok(None) };
         let open =
             OpenFile::new(File::from(copy), &self.disks, &self.enclosure.proc)?.map(Arc::new);
         process.on_disks.insert(descriptor, open.clone());

@@ -38,7 +38,7 @@ impl World {
                 let length = usize::try_from(second).unwrap_or(0).min(1 << 20);
                 let bytes = self.random_bytes(self.node_of(id), length);
                 tracee.write(first, &bytes)?;
-                self.saw(id, &bytes);
+                self.record_call_data(id, &bytes);
                 answer(length as i64)
             }
             // Threads never run at the same time, so all may be on the first processor.
@@ -122,7 +122,7 @@ impl World {
     fn inner_id_of_pidfd(&self, id: Id, descriptor: i32) -> Option<i32> {
         let info = self
             .enclosure
-            .about(self.caller(id).ok()?.tracee.0, &format!("fdinfo/{descriptor}"))
+            .read_proc_file(self.caller(id).ok()?.tracee.0, &format!("fdinfo/{descriptor}"))
             .ok()?;
         let info = String::from_utf8_lossy(&info);
         let ids = info.lines().find_map(|line| line.strip_prefix("NSpid:"))?;
@@ -144,7 +144,7 @@ impl World {
     }
 
     /// Prepares a process that has just executed a program.
-    pub(super) fn executed(&mut self, id: Id) -> Result<(), Trouble> {
+    pub(super) fn handle_exec(&mut self, id: Id) -> Result<(), Trouble> {
         let process = self.caller(id)?.process;
         let node = self.node_of(id);
         self.end_vfork(process);
@@ -205,7 +205,7 @@ impl World {
     /// Patches the code mapped in this range: replaces instructions that draw random numbers or throw exceptions.
     pub(super) fn prepare_code(&mut self, id: Id, within: Range<u64>) -> Result<(), Trouble> {
         let tracee = self.caller(id)?.tracee;
-        let maps = self.enclosure.about(tracee.0, "maps")?;
+        let maps = self.enclosure.read_proc_file(tracee.0, "maps")?;
         for mapping in String::from_utf8_lossy(&maps).lines().filter_map(Mapping::parse) {
             if !mapping.is_code || !within.contains(&mapping.start) {
                 continue;
@@ -225,7 +225,7 @@ impl World {
             for place in places {
                 replace_random::replace(tracee, mapping.start + place)?;
             }
-            throws::replace(tracee, &mapping)?;
+            throws::patch_unwinder(tracee, &mapping)?;
         }
         self.process_of_mut(id)?.armed.note_code();
         Ok(())

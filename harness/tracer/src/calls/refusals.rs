@@ -28,7 +28,8 @@ impl World {
     /// The name of the program that a thread runs.
     pub(crate) fn program_of(&self, id: Id) -> String {
         let process = self.threads.get(&id).and_then(|thread| self.processes.get(&thread.process));
-        let name = process.and_then(|process| self.enclosure.about(process.outside, "comm").ok());
+        let name =
+            process.and_then(|process| self.enclosure.read_proc_file(process.outside, "comm").ok());
         String::from_utf8_lossy(&name.unwrap_or_default()).trim().to_owned()
     }
 
@@ -41,7 +42,7 @@ impl World {
     }
 
     /// Refuses a call that Linux would perform.
-    pub(crate) fn refused<T>(&mut self, id: Id, call: &str, errno: i32) -> Result<T, Trouble> {
+    pub(crate) fn refuse_call<T>(&mut self, id: Id, call: &str, errno: i32) -> Result<T, Trouble> {
         self.note_refusal(id, call);
         Err(Trouble::Errno(errno))
     }

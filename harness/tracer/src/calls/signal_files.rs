@@ -33,7 +33,7 @@ impl World {
         let [mask] = tracee.read_words(mask)?;
         let name = UnixAddr::new_abstract(format!("signals{id}.{}", self.clock.now).as_bytes())?;
         let process = self.process_of_mut(id)?;
-        let file = process.copy(descriptor)?;
+        let file = process.duplicate_descriptor(descriptor)?;
         socket::bind(file.as_raw_fd(), &name)?;
         socket::connect(file.as_raw_fd(), &name)?;
         process.forget(descriptor);
@@ -51,13 +51,13 @@ impl World {
         let (Some(process), 1..=64) = (self.processes.get(&process), signal) else {
             return Ok(false);
         };
-        let bit = crate::scheduler::delivery::bit(signal);
+        let bit = crate::scheduler::delivery::signal_bit(signal);
         let file = process.signal_files.iter().find(|(_, mask)| *mask & bit != 0);
         let Some((&descriptor, _)) = file else { return Ok(false) };
         if Tracee(process.outside).blocked_signals()? & bit == 0 {
             return Ok(false);
         }
-        let file = process.copy(descriptor)?;
+        let file = process.duplicate_descriptor(descriptor)?;
         let mut record = [0; size_of::<signalfd_siginfo>()];
         // A signal that is pending is not queued again. The record stays zero if there is none.
         let peek = MsgFlags::MSG_PEEK | MsgFlags::MSG_DONTWAIT;

@@ -79,7 +79,7 @@ impl World {
             if number == IPPROTO_MPTCP {
                 return refuse(errno);
             }
-            return self.refused(
+            return self.refuse_call(
                 id,
                 &format!("socket({family}, {}, {number})", kind & !TYPE_FLAGS),
                 errno,
@@ -93,7 +93,7 @@ impl World {
     pub(super) fn end_socket(&mut self, id: Id, descriptor: i32) -> Result<(), Trouble> {
         let [family, kind, number, ..] = self.call_of(id)?.1.map(|argument| argument as i32);
         let Some(protocol) = protocol(family, kind, number) else { return Ok(()) };
-        let file = self.process_of(id)?.copy(descriptor)?;
+        let file = self.process_of(id)?.duplicate_descriptor(descriptor)?;
         self.network
             .add_socket(key_of(file.as_fd())?, Socket::new(self.node_of(id), family, protocol));
         if self.network.sockets_made().is_multiple_of(SWEEP_EVERY) {
@@ -105,12 +105,12 @@ impl World {
     fn forget_closed_sockets(&mut self) -> Result<(), Trouble> {
         let mut open = HashSet::new();
         for process in self.processes.values() {
-            let status = self.enclosure.about(process.outside, "status")?;
+            let status = self.enclosure.read_proc_file(process.outside, "status")?;
             let status = String::from_utf8_lossy(&status);
             let size =
                 status.lines().find_map(|line| line.strip_prefix("FDSize:")?.trim().parse().ok());
-            let files =
-                (0..size.unwrap_or(0)).filter_map(|descriptor| process.copy(descriptor).ok());
+            let files = (0..size.unwrap_or(0))
+                .filter_map(|descriptor| process.duplicate_descriptor(descriptor).ok());
             open.extend(files.filter_map(|file| key_of(file.as_fd()).ok()));
         }
         self.network.keep_sockets(&open);
@@ -122,7 +122,7 @@ impl World {
         let descriptor = self.call_of(id)?.1[0] as i32;
         match self.describe(id, descriptor)?.map(|known| known.kind) {
             Some(Kind::Tcp(key) | Kind::Datagram(key)) => {
-                Ok(Some((key, self.process_of(id)?.copy(descriptor)?)))
+                Ok(Some((key, self.process_of(id)?.duplicate_descriptor(descriptor)?)))
             }
             _ => Ok(None),
         }
@@ -254,9 +254,9 @@ impl World {
     }
 
     pub(super) fn end_accept(&mut self, id: Id, descriptor: i32) -> Result<(), Trouble> {
-        let file = self.process_of(id)?.copy(descriptor)?;
+        let file = self.process_of(id)?.duplicate_descriptor(descriptor)?;
         let (tracee, [_, at, length, ..]) = self.call_of(id)?;
-        match self.network.accepted(file.as_fd())? {
+        match self.network.register_accepted_socket(file.as_fd())? {
             Some(Socket { family, peer: Some(peer), .. }) => {
                 write_address(tracee, at, length, &addresses::encode(*family, *peer))
             }
@@ -268,7 +268,7 @@ impl World {
         let (tracee, [_, level, name, at, length, _]) = self.call_of(id)?;
         let option = (level as i32, name as i32);
         if let Some(missing) = missing_option(option.0, option.1) {
-            return self.refused(id, missing, ENOPROTOOPT);
+            return self.refuse_call(id, missing, ENOPROTOOPT);
         }
         if (length as i32) < 0 {
             return refuse(EINVAL);
@@ -298,7 +298,7 @@ impl World {
         if command == SIOCGIFCONF {
             // `struct ifconf`: the length of a buffer, and its address. Without one the length is asked.
             let [room, buffer] = tracee.read_words(at)?;
-            let mut list = interfaces::configuration(node);
+            let mut list = interfaces::interface_list(node);
             if buffer != 0 {
                 list.truncate(room as u32 as usize / interfaces::REQUEST * interfaces::REQUEST);
                 tracee.write(buffer, &list)?;
@@ -308,8 +308,8 @@ impl World {
         }
         let mut request = [0; interfaces::REQUEST];
         tracee.read(at, &mut request)?;
-        let Some(filled) = interfaces::control(node, command, &request)? else {
-            return self.refused(
+        let Some(filled) = interfaces::answer_ioctl(node, command, &request)? else {
+            return self.refuse_call(
                 id,
                 &format!("ioctl {command:#x} of a network interface"),
                 EOPNOTSUPP,

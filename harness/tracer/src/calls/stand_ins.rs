@@ -65,7 +65,11 @@ const STATUS_KEPT: [&str; 15] = [
 
 impl World {
     /// The content that a program sees instead of that of a file; none for most files.
-    pub(super) fn stand_in(&mut self, id: Id, path: &Path) -> Result<Option<String>, Trouble> {
+    pub(super) fn substitute_content(
+        &mut self,
+        id: Id,
+        path: &Path,
+    ) -> Result<Option<String>, Trouble> {
         let Some(below) = path.to_str().and_then(|path| path.strip_prefix("/proc/")) else {
             return Ok(None);
         };
@@ -188,7 +192,11 @@ fn maps(real: &str, places: &FixedPlaces) -> String {
                 // In a replay with kept files, one overlay lies on another. Linux 6.18 then shows the path
                 // of a file in the lower overlay, instead of the fixed path at which it is mounted.
                 let file = Path::new(file.trim_start());
-                let file = if file.starts_with("/mnt") { file.into() } else { places.inside(file) };
+                let file = if file.starts_with("/mnt") {
+                    file.into()
+                } else {
+                    places.simulated_path(file)
+                };
                 format!("{range} {rights} {offset} 00:01 1 {}\n", file.display())
             }
             _ => format!("{line}\n"),

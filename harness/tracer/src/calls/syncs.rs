@@ -90,7 +90,7 @@ impl World {
             self.spread_error([caller, node], &targets, open)?;
         }
         if let Some(fault) = fault {
-            self.triggered_faults.follow(fault, id);
+            self.triggered_faults.fire_after_call(fault, id);
         }
         refuse(EIO)
     }
@@ -142,7 +142,7 @@ impl World {
     ) -> Result<Action, Trouble> {
         let Some(due) = self.sync_due(syncing) else {
             if let Some(fault) = syncing.fault {
-                self.triggered_faults.follow(fault, id);
+                self.triggered_faults.fire_after_call(fault, id);
             }
             return answer(result);
         };

@@ -17,7 +17,7 @@ const GO_MONITOR_LONGEST: u64 = 10_000_000;
 const YIELD_DOUBLINGS: u32 = 10;
 
 /// Nanoseconds of a `timespec`.
-pub(super) fn nanoseconds([seconds, nanoseconds]: [u64; 2]) -> Result<u64, Trouble> {
+pub(super) fn timespec_to_nanos([seconds, nanoseconds]: [u64; 2]) -> Result<u64, Trouble> {
     match (seconds.cast_signed(), nanoseconds) {
         (0.., 0..SECOND) => Ok(seconds.saturating_mul(SECOND).saturating_add(nanoseconds)),
         _ => refuse(EINVAL),
@@ -25,13 +25,13 @@ pub(super) fn nanoseconds([seconds, nanoseconds]: [u64; 2]) -> Result<u64, Troub
 }
 
 /// Nanoseconds of a `timeval`.
-pub(super) fn microseconds([seconds, micros]: [u64; 2]) -> Result<u64, Trouble> {
-    nanoseconds([seconds, micros.saturating_mul(1_000)])
+pub(super) fn timeval_to_nanos([seconds, micros]: [u64; 2]) -> Result<u64, Trouble> {
+    timespec_to_nanos([seconds, micros.saturating_mul(1_000)])
 }
 
 /// Nanoseconds of a `timespec` in a program.
-pub(super) fn duration(tracee: Tracee, address: u64) -> Result<u64, Trouble> {
-    nanoseconds(tracee.read_words(address)?)
+pub(super) fn read_timespec_nanos(tracee: Tracee, address: u64) -> Result<u64, Trouble> {
+    timespec_to_nanos(tracee.read_words(address)?)
 }
 
 pub(super) fn to_timespec(time: u64) -> [u64; 2] {
@@ -84,7 +84,7 @@ impl World {
             tracee.write_words(address, &words)?;
         }
         let bytes: Vec<u8> = words.iter().flat_map(|word| word.to_le_bytes()).collect();
-        self.saw(id, &bytes);
+        self.record_call_data(id, &bytes);
         answer(result)
     }
 
@@ -104,15 +104,15 @@ impl World {
         let timeout = if number == SYS_nanosleep {
             // Only Go's runtime makes the call with the time on the very top of the stack.
             let is_go = clock == self.caller(id)?.call.rsp && flags == 0;
-            match duration(tracee, clock)? {
+            match read_timespec_nanos(tracee, clock)? {
                 GO_MONITOR_SHORTEST if is_go => GO_MONITOR_LONGEST,
                 other => other,
             }
         } else if flags & TIMER_ABSTIME as u64 != 0 {
-            let until = duration(tracee, requested)?;
-            self.clock.when(self.node_of(id), clock, until) - self.clock.now
+            let until = read_timespec_nanos(tracee, requested)?;
+            self.clock.simulated_time_of(self.node_of(id), clock, until) - self.clock.now
         } else {
-            duration(tracee, requested)?
+            read_timespec_nanos(tracee, requested)?
         };
         let deadline = self.deadline(id, Some(timeout));
         if deadline <= self.clock.now {

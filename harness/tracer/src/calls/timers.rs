@@ -2,7 +2,7 @@
 
 use libc::*;
 
-use super::time::{microseconds, nanoseconds, to_timespec, to_timeval};
+use super::time::{timespec_to_nanos, timeval_to_nanos, to_timespec, to_timeval};
 use super::{answer, perform, refuse};
 use crate::clock::SECOND;
 use crate::ptrace::tracee::Tracee;
@@ -36,7 +36,7 @@ impl World {
         let key = (self.caller(id)?.process, Name::Alarm);
         let alarm =
             self.timers.0.entry(key).or_insert(Timer::new(CLOCK_MONOTONIC as u64, Effect::Alarm));
-        let before = alarm.setting(now);
+        let before = alarm.interval_and_remaining(now);
         let (every, left, old) = match number {
             SYS_alarm => (0, u64::from(first as u32) * SECOND, 0),
             SYS_getitimer => {
@@ -46,7 +46,11 @@ impl World {
             _ if second == 0 => (0, 0, third),
             _ => {
                 let [every, every_micros, left, left_micros] = tracee.read_words(second)?;
-                (microseconds([every, every_micros])?, microseconds([left, left_micros])?, third)
+                (
+                    timeval_to_nanos([every, every_micros])?,
+                    timeval_to_nanos([left, left_micros])?,
+                    third,
+                )
             }
         };
         alarm.set((left > 0).then(|| now.saturating_add(left)), if left > 0 { every } else { 0 });
@@ -65,7 +69,7 @@ impl World {
 
     pub(super) fn end_timer_file(&mut self, id: Id, descriptor: i32) -> Result<(), Trouble> {
         let clock = self.call_of(id)?.1[0];
-        let counter = self.process_of(id)?.copy(descriptor)?;
+        let counter = self.process_of(id)?.duplicate_descriptor(descriptor)?;
         let key = (self.caller(id)?.process, Name::Descriptor(descriptor));
         self.timers.0.insert(key, Timer::new(clock, Effect::Counts(counter.into())));
         Ok(())
@@ -124,7 +128,7 @@ impl World {
         let key = (self.caller(id)?.process, name);
         let node = self.node_of(id);
         let Some(timer) = self.timers.0.get_mut(&key) else { return refuse(EINVAL) };
-        let before = timer.setting(self.clock.now).map(to_timespec);
+        let before = timer.interval_and_remaining(self.clock.now).map(to_timespec);
         let old = match number {
             SYS_timer_getoverrun => {
                 return answer(timer.overruns.min(i32::MAX as u64).cast_signed());
@@ -136,16 +140,16 @@ impl World {
             SYS_timer_gettime | SYS_timerfd_gettime => second,
             _ => {
                 let [every, every_nanos, first, first_nanos] = tracee.read_words(new)?;
-                let due = match nanoseconds([first, first_nanos])? {
+                let due = match timespec_to_nanos([first, first_nanos])? {
                     0 => None,
                     _ if counts_processor_time(timer.clock) => None,
                     // TFD_TIMER_ABSTIME has the same value.
                     time if second as i32 & TIMER_ABSTIME != 0 => {
-                        Some(self.clock.when(node, timer.clock, time))
+                        Some(self.clock.simulated_time_of(node, timer.clock, time))
                     }
                     time => Some(self.clock.now.saturating_add(time)),
                 };
-                timer.set(due, nanoseconds([every, every_nanos])?);
+                timer.set(due, timespec_to_nanos([every, every_nanos])?);
                 old
             }
         };

@@ -131,7 +131,10 @@ impl World {
         let descriptor = arguments[0] as i32;
         let writes = is_write(number);
         if self.options.full_log && matches!(number, SYS_write | SYS_sendto | SYS_pwrite64) {
-            self.saw(id, &read_bytes(tracee, (arguments[1], arguments[2].min(LOGGED_MAX)))?);
+            self.record_call_data(
+                id,
+                &read_bytes(tracee, (arguments[1], arguments[2].min(LOGGED_MAX)))?,
+            );
         }
         // The kernel reports a descriptor that does not exist, or that has no offsets.
         let Some(known) = self.describe(id, descriptor)? else { return self.leave() };
@@ -177,7 +180,7 @@ impl World {
             }
             return self.leave_transfer(id, known.kind);
         }
-        let file = self.process_of(id)?.copy(descriptor)?;
+        let file = self.process_of(id)?.duplicate_descriptor(descriptor)?;
         if flags & MSG_DONTWAIT != 0 || !is_blocking(&file)? {
             return self.leave_transfer(id, known.kind);
         }
@@ -239,7 +242,7 @@ impl World {
         let writes = is_write(number) || number == SYS_sendfile;
         for (flag, name) in [(MSG_OOB, "MSG_OOB"), (MSG_FASTOPEN, "MSG_FASTOPEN")] {
             if message_flags(number, arguments) & flag != 0 {
-                return self.refused(id, name, EOPNOTSUPP);
+                return self.refuse_call(id, name, EOPNOTSUPP);
             }
         }
         if number == SYS_sendmmsg {
@@ -247,7 +250,7 @@ impl World {
         }
         let socket = self.network.socket(key)?;
         if socket.error != 0 {
-            let file = self.process_of(id)?.copy(arguments[0] as i32)?;
+            let file = self.process_of(id)?.duplicate_descriptor(arguments[0] as i32)?;
             let peeked =
                 recv(file.as_raw_fd(), &mut [0], MsgFlags::MSG_PEEK | MsgFlags::MSG_DONTWAIT);
             // Data that has arrived comes before the error.
@@ -261,7 +264,7 @@ impl World {
             return refuse(if writes { EPIPE } else { ENOTCONN });
         }
         if writes && socket.peer.is_none() && self.network.is_opening_socket(key) {
-            let file = self.process_of(id)?.copy(arguments[0] as i32)?;
+            let file = self.process_of(id)?.duplicate_descriptor(arguments[0] as i32)?;
             return if is_blocking(&file)? {
                 self.wait_for(id, file, WRITABLE).map(Some)
             } else {
@@ -282,7 +285,7 @@ impl World {
         let (_, [first, ..]) = self.call_of(id)?;
         match self.describe(id, first as i32)?.map(|known| known.kind) {
             Some(Kind::Datagram(_)) => {
-                return self.refused(id, "sendfile or splice with UDP", EINVAL);
+                return self.refuse_call(id, "sendfile or splice with UDP", EINVAL);
             }
             Some(Kind::Tcp(key)) => {
                 if let Some(action) = self.prepare_tcp(id, number, key)? {
@@ -327,7 +330,7 @@ impl World {
             }
         }
         for (descriptor, _) in awaited(number, arguments) {
-            let Ok(file) = self.process_of(id)?.copy(descriptor) else { continue };
+            let Ok(file) = self.process_of(id)?.duplicate_descriptor(descriptor) else { continue };
             let flags = flags_of(&file)?;
             if !flags.contains(OFlag::O_NONBLOCK) {
                 fcntl(&file, FcntlArg::F_SETFL(flags | OFlag::O_NONBLOCK))?;
@@ -382,11 +385,11 @@ impl World {
         }
         self.caller_mut(id)?.transferred = done;
         if !would_wait {
-            return self.repeat(id, Action::Go(Next::Again));
+            return self.restart_syscall(id, Action::Go(Next::Again));
         }
         let mut action = Action::Wait(Wait::Stall, self.clock.now + TRY_AGAIN);
         for (descriptor, events) in awaited(number, arguments) {
-            let file = self.process_of(id)?.copy(descriptor)?;
+            let file = self.process_of(id)?.duplicate_descriptor(descriptor)?;
             if is_ready(&file, events) {
                 continue;
             }
@@ -396,7 +399,7 @@ impl World {
             action = self.wait_for(id, file, events)?;
             break;
         }
-        self.repeat(id, action)
+        self.restart_syscall(id, action)
     }
 
     /// Changes the result of a call at its end.
@@ -408,7 +411,7 @@ impl World {
     }
 
     /// Rewinds a thread from the end of its call to the beginning, and continues it with `action`.
-    pub(super) fn repeat(&mut self, id: Id, action: Action) -> Result<(), Trouble> {
+    pub(super) fn restart_syscall(&mut self, id: Id, action: Action) -> Result<(), Trouble> {
         let thread = self.caller(id)?;
         thread.tracee.begin_again(&thread.call)?;
         let state = match self.unless_signalled(id, action) {

@@ -10,7 +10,7 @@ use nix::poll::PollFlags;
 use nix::sys::stat::{FileStat, fstatat};
 
 use super::memory::read_bytes;
-use super::time::{duration, microseconds};
+use super::time::{read_timespec_nanos, timeval_to_nanos};
 use super::transfers::TRY_AGAIN;
 use super::{answer, perform, refuse};
 use crate::clock::SECOND;
@@ -63,11 +63,13 @@ impl World {
             });
             let bytes: Vec<u8> = bytes.collect();
             tracee.write(address, &bytes)?;
-            self.saw(id, &bytes);
+            self.record_call_data(id, &bytes);
             return answer(count as i64);
         }
         let timeout = match number {
-            SYS_epoll_pwait2 => (timeout != 0).then(|| duration(tracee, timeout)).transpose()?,
+            SYS_epoll_pwait2 => {
+                (timeout != 0).then(|| read_timespec_nanos(tracee, timeout)).transpose()?
+            }
             _ => u64::try_from(timeout as i32).ok().map(|millis| millis * SECOND / 1_000),
         };
         let deadline = self.deadline(id, timeout);
@@ -83,7 +85,7 @@ impl World {
         let timeout = match number {
             SYS_poll => u64::try_from(timeout as i32).ok().map(|it| it * SECOND / 1_000),
             _ if timeout == 0 => None,
-            _ => Some(duration(tracee, timeout)?),
+            _ => Some(read_timespec_nanos(tracee, timeout)?),
         };
         let count = usize::try_from(count).unwrap_or(usize::MAX);
         if count > DESCRIPTORS_MAX {
@@ -120,7 +122,7 @@ impl World {
             entry[6..].copy_from_slice(&happened.to_ne_bytes());
         }
         tracee.write(address, &bytes)?;
-        self.saw(id, &bytes);
+        self.record_call_data(id, &bytes);
         self.end_poll(id, ready)
     }
 
@@ -130,12 +132,12 @@ impl World {
             (0, _) => None,
             (at, SYS_select) => {
                 let [seconds, micros] = tracee.read_words(at)?;
-                Some(microseconds([
+                Some(timeval_to_nanos([
                     seconds.saturating_add(micros / 1_000_000),
                     micros % 1_000_000,
                 ])?)
             }
-            (at, _) => Some(duration(tracee, at)?),
+            (at, _) => Some(read_timespec_nanos(tracee, at)?),
         };
         let count = usize::try_from(count).unwrap_or(0).min(DESCRIPTORS_MAX);
         let sets = [(reads, POLLIN), (writes, POLLOUT), (others, POLLPRI)];
@@ -185,7 +187,7 @@ impl World {
             }
             if address != 0 {
                 tracee.write(address, &bytes)?;
-                self.saw(id, &bytes);
+                self.record_call_data(id, &bytes);
             }
         }
         self.end_poll(id, ready)
@@ -238,10 +240,11 @@ impl World {
         if at == 0 {
             return self.perform_or_sleep(id);
         }
-        let mut timeout = duration(tracee, at)?;
+        let mut timeout = read_timespec_nanos(tracee, at)?;
         if number != SYS_semtimedop {
             timeout =
-                self.clock.when(self.node_of(id), CLOCK_REALTIME as u64, timeout) - self.clock.now;
+                self.clock.simulated_time_of(self.node_of(id), CLOCK_REALTIME as u64, timeout)
+                    - self.clock.now;
         }
         self.deadline(id, Some(timeout));
         // The zero is lent to the program below its stack, and below the red zone of the ABI.
@@ -257,9 +260,11 @@ impl World {
     pub(super) fn end_try(&mut self, id: Id, number: i64, result: i64) -> Result<(), Trouble> {
         let timed_out = if number == SYS_semtimedop { EAGAIN } else { ETIMEDOUT };
         match self.caller(id)?.deadline {
-            Some(deadline) if result == -i64::from(timed_out) && deadline > self.clock.now => {
-                self.repeat(id, Action::Wait(Wait::Time, deadline.min(self.clock.now + TRY_AGAIN)))
-            }
+            Some(deadline) if result == -i64::from(timed_out) && deadline > self.clock.now => self
+                .restart_syscall(
+                    id,
+                    Action::Wait(Wait::Time, deadline.min(self.clock.now + TRY_AGAIN)),
+                ),
             _ => Ok(()),
         }
     }
@@ -286,7 +291,7 @@ impl World {
             ),
         };
         if none && options & WNOHANG as u64 == 0 {
-            self.repeat(id, Action::Wait(Wait::Child, u64::MAX))?;
+            self.restart_syscall(id, Action::Wait(Wait::Child, u64::MAX))?;
         }
         Ok(())
     }
@@ -294,7 +299,7 @@ impl World {
     pub(super) fn wait_for_signal(&mut self, id: Id, number: i64) -> Result<Action, Trouble> {
         let (tracee, [_, _, timeout, ..]) = self.call_of(id)?;
         let timeout = match number {
-            SYS_rt_sigtimedwait if timeout != 0 => Some(duration(tracee, timeout)?),
+            SYS_rt_sigtimedwait if timeout != 0 => Some(read_timespec_nanos(tracee, timeout)?),
             _ => None,
         };
         let is_first = self.caller(id)?.deadline.is_none();

@@ -125,7 +125,7 @@ impl Clock {
     }
 
     /// Publishes the time to a node's processes before one of them runs. It may run until `limit`.
-    pub(crate) fn show(&self, node: u16, limit: u64) {
+    pub(crate) fn publish_time(&self, node: u16, limit: u64) {
         let Some(clock) = self.nodes.get(&node) else { return };
         let wall = WALL_START.wrapping_add_signed(clock.ahead(self.now));
         for (index, value) in [self.now, READ_COST, limit, wall, MONOTONIC_START, self.jitter_mask]
@@ -138,14 +138,14 @@ impl Clock {
     }
 
     /// The rest of a node's page, which [`crate::direct`] shares with the process that runs.
-    pub(crate) fn shared(&mut self, node: u16) -> Option<&mut Shared> {
+    pub(crate) fn shared_page(&mut self, node: u16) -> Option<&mut Shared> {
         // SAFETY: the page lives as long as the world, any bytes are a valid value, and no thread of
         // the world runs while the tracer has the reference.
         self.nodes.get(&node).map(|clock| unsafe { clock.page.byte_add(SHARED).cast().as_mut() })
     }
 
     /// Reads the time back from a node's clock page after one of its processes ran.
-    pub(crate) fn take(&mut self, node: u16) {
+    pub(crate) fn read_back_time(&mut self, node: u16) {
         if let Some(clock) = self.nodes.get(&node) {
             // SAFETY: as in `show`.
             self.now = unsafe { clock.page.read_volatile() };
@@ -153,7 +153,7 @@ impl Clock {
     }
 
     /// Lets time pass.
-    pub(crate) fn pass(&mut self, duration: u64) {
+    pub(crate) fn advance(&mut self, duration: u64) {
         self.now += duration;
     }
 
@@ -176,7 +176,7 @@ impl Clock {
     }
 
     /// The simulation time at which a node's clock shows the time `shown`.
-    pub(crate) fn when(&self, node: u16, clock: u64, shown: u64) -> u64 {
+    pub(crate) fn simulated_time_of(&self, node: u16, clock: u64, shown: u64) -> u64 {
         self.now.saturating_add(shown.saturating_sub(self.read(node, clock)))
     }
 }

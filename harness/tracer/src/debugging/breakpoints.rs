@@ -247,13 +247,13 @@ impl World {
         else {
             return Ok(());
         };
-        let maps = self.enclosure.about(tracee.0, "maps")?;
+        let maps = self.enclosure.read_proc_file(tracee.0, "maps")?;
         let maps = String::from_utf8_lossy(&maps);
         let code: Vec<_> =
             maps.lines().filter_map(Mapping::parse).filter(|mapping| mapping.is_code).collect();
         let files: Vec<_> = code.iter().map(|mapping| mapping.file).collect();
-        let program = self.enclosure.link(tracee.0, "exe")?;
-        let memory = self.enclosure.memory_of(tracee.0)?;
+        let program = self.enclosure.read_proc_link(tracee.0, "exe")?;
+        let memory = self.enclosure.open_thread_memory(tracee.0)?;
         for (purpose, name) in missing {
             armed.purposes.get_or_insert_default().push(purpose);
             let of_files = match purpose {
@@ -287,7 +287,7 @@ impl World {
     }
 
     /// Removes the breakpoint at which a thread has got SIGTRAP, and moves the thread back to it.
-    pub(crate) fn trapped(&mut self, id: Id) -> io::Result<Trap> {
+    pub(crate) fn handle_trap(&mut self, id: Id) -> io::Result<Trap> {
         let Some(thread) = self.threads.get(&id) else { return Ok(Trap::Foreign) };
         let Some(process) = self.processes.get(&thread.process) else { return Ok(Trap::Foreign) };
         let tracee = thread.tracee;
@@ -312,7 +312,11 @@ impl World {
     }
 
     /// Halts or triggers a fault at the function that a thread is about to run.
-    pub(crate) fn reached(&mut self, id: Id, name: String) -> Result<(), WorldError> {
+    pub(crate) fn handle_function_reached(
+        &mut self,
+        id: Id,
+        name: String,
+    ) -> Result<(), WorldError> {
         let node = self.threads.get(&id).ok_or(WorldError::Lost)?.node;
         let halts = self.halting.as_ref().and_then(|halting| halting.awaited_function(node));
         if halts.is_some_and(|wanted| functions::is_named(&name, wanted)) {

@@ -31,7 +31,7 @@ impl PendingHalt {
     }
 
     /// The simulation time at which the halt becomes active, if that is still to come.
-    pub(crate) fn begins(&self) -> Option<u64> {
+    pub(crate) fn activation_time(&self) -> Option<u64> {
         (!self.has_begun).then_some(self.halt.from.saturating_sub(WALL_START))
     }
 
@@ -66,7 +66,7 @@ impl World {
     /// Halts, or begins to wait for the function, if the time has come.
     pub(crate) fn halt_if_due(&mut self) -> Result<(), WorldError> {
         let is_due = |halting: &&mut PendingHalt| {
-            halting.begins().is_some_and(|time| time <= self.clock.now)
+            halting.activation_time().is_some_and(|time| time <= self.clock.now)
         };
         let Some(halting) = self.halting.as_mut().filter(is_due) else { return Ok(()) };
         halting.has_begun = true;
@@ -90,7 +90,7 @@ impl World {
         let process = self.processes.get(&thread.process).ok_or(WorldError::Lost)?;
         process.armed.remove(thread.tracee).map_err(WorldError::Trace)?;
         for other in process.threads.iter().filter_map(|other| self.threads.get(other)) {
-            if self.sleeps(other.tracee) {
+            if self.is_sleeping(other.tracee) {
                 other
                     .tracee
                     .send_stop()

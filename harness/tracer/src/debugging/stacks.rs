@@ -69,7 +69,7 @@ pub(crate) struct Stacks {
 impl Stacks {
     /// Unwinds the stack of a stopped thread, omitting frames of the language runtime. `is_at_entry` means that the
     /// thread is at the first instruction of a function, which has no frame yet.
-    pub(crate) fn of(
+    pub(crate) fn unwind(
         &mut self,
         thread: Tracee,
         maps: &str,

@@ -252,7 +252,7 @@ impl World {
     /// Gives the process that runs next a budget of calls that need no ptrace stop.
     pub(crate) fn begin_direct(&mut self, id: Id, budget: Budget) {
         let Some(process) = self.processes.get(&id) else { return };
-        let Some(shared) = self.clock.shared(process.node) else { return };
+        let Some(shared) = self.clock.shared_page(process.node) else { return };
         shared.calls_left = budget.calls.into();
         shared.polls_left = budget.free_polls.into();
         shared.must_wait = 0;
@@ -271,7 +271,7 @@ impl World {
 
     /// Applies what the stubs did while a thread ran. Returns the remaining budget.
     pub(crate) fn end_direct(&mut self, thread: Id, process: Id, node: u16) -> Budget {
-        let Some(shared) = self.clock.shared(node) else { return Budget::default() };
+        let Some(shared) = self.clock.shared_page(node) else { return Budget::default() };
         let listed =
             shared.waiters.iter().take_while(|address| !matches!(**address, END | TOO_MANY));
         if listed.clone().any(|address| *address == WOKEN) {
@@ -316,7 +316,7 @@ impl World {
         let Some(length) = replaceable(before, thread.number).filter(|_| is_read) else {
             return Ok(());
         };
-        let maps = self.enclosure.about(tracee.0, "maps")?;
+        let maps = self.enclosure.read_proc_file(tracee.0, "maps")?;
         let Some(page) = free_page_below(&String::from_utf8_lossy(&maps), instruction) else {
             return Ok(());
         };

@@ -29,12 +29,12 @@ pub(super) struct Mapped {
 impl Mapped {
     pub(super) fn new(inode: Arc<Inode>) -> io::Result<Mapped> {
         let mut mapped = Mapped { file: File::open(inode.path())?, inode, pages: BTreeMap::new() };
-        mapped.compare(WHOLE, None)?;
+        mapped.record_changed_pages(WHOLE, None)?;
         Ok(mapped)
     }
 
     /// Updates the copy of the pages in a range, and records their changes in `tree` if it is given.
-    pub(super) fn compare(
+    pub(super) fn record_changed_pages(
         &mut self,
         range: Range<u64>,
         mut tree: Option<&mut Tree>,

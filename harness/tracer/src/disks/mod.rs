@@ -97,7 +97,7 @@ impl Disks {
     }
 
     /// Handles a request about the disk of a node.
-    pub(crate) fn answer(
+    pub(crate) fn handle_request(
         &mut self,
         node: u16,
         request: DiskRequest,
@@ -113,7 +113,7 @@ impl Disks {
             DiskRequest::LastLoss => return Ok(serde_json::to_value(disk.tree.last_loss())),
             DiskRequest::Changes => {
                 disk.record_all_mapped()?;
-                return Ok(serde_json::to_value(disk.tree.changes()));
+                return Ok(serde_json::to_value(disk.tree.change_count()));
             }
             DiskRequest::Create => {}
             DiskRequest::SetConditions(conditions, seed) => disk.set_conditions(conditions, seed),

@@ -20,7 +20,7 @@ use super::DiskFile;
 use super::mapped::{Mapped, WHOLE};
 use crate::api::places::{NODES, removed_files};
 use crate::clock::SECOND;
-use crate::enclosure::memory;
+use crate::enclosure::mount_tmpfs;
 use crate::tracer::world::Trouble;
 
 /// Interval between scans for changes in mapped files. A change's age counts from the scan that finds it.
@@ -80,10 +80,10 @@ impl Disk {
     pub(super) fn create(node: u16, now: u64) -> io::Result<Disk> {
         let folder = PathBuf::from(format!("{NODES}/n{node}/disk"));
         fs::create_dir_all(&folder)?;
-        memory(&folder)?;
+        mount_tmpfs(&folder)?;
         let mut disk = Disk {
             device: fs::metadata(&folder)?.dev(),
-            tree: Tree::over(&folder, &removed_files(node), NameRule::Journal)?,
+            tree: Tree::open_folders(&folder, &removed_files(node), NameRule::Journal)?,
             folder,
             conditions: DiskConditions::NONE,
             rng: ChaCha8Rng::seed_from_u64(0),
@@ -162,7 +162,7 @@ impl Disk {
     }
 
     /// Records a write that is about to be performed, unless the conditions make it fail. If the
-    /// file is mapped, [`Disk::wrote`] must follow.
+    /// file is mapped, [`Disk::record_write_done`] must follow.
     pub(crate) fn write(&mut self, open: &DiskFile, at: u64, length: u64) -> Result<(), Trouble> {
         self.counters.writes += 1;
         let end = at.saturating_add(length);
@@ -178,8 +178,8 @@ impl Disk {
     }
 
     /// Notes that a recorded write was performed, so that it is not taken for a change in memory.
-    pub(crate) fn wrote(&mut self, file: u64, range: Range<u64>) -> io::Result<()> {
-        self.mapped.get_mut(&file).map_or(Ok(()), |mapped| mapped.compare(range, None))
+    pub(crate) fn record_write_done(&mut self, file: u64, range: Range<u64>) -> io::Result<()> {
+        self.mapped.get_mut(&file).map_or(Ok(()), |mapped| mapped.record_changed_pages(range, None))
     }
 
     /// Records that a file is about to get another size.
@@ -280,7 +280,7 @@ impl Disk {
     }
 
     /// Notes that a shared mapping of a file becomes writable.
-    pub(crate) fn unprotect(&mut self, file: u64) -> io::Result<()> {
+    pub(crate) fn mark_mapping_writable(&mut self, file: u64) -> io::Result<()> {
         self.mapped_for_reading.remove(&file).map_or(Ok(()), |inode| self.map_for_writing(&inode))
     }
 
@@ -291,11 +291,13 @@ impl Disk {
     /// Records the changes that programs have made in memory to a range of a file.
     pub(crate) fn record_mapped(&mut self, file: u64, range: Range<u64>) -> io::Result<()> {
         let Some(mapped) = self.mapped.get_mut(&file) else { return Ok(()) };
-        mapped.compare(range, Some(&mut self.tree))
+        mapped.record_changed_pages(range, Some(&mut self.tree))
     }
 
     pub(super) fn record_all_mapped(&mut self) -> io::Result<()> {
-        self.mapped.values_mut().try_for_each(|mapped| mapped.compare(WHOLE, Some(&mut self.tree)))
+        self.mapped
+            .values_mut()
+            .try_for_each(|mapped| mapped.record_changed_pages(WHOLE, Some(&mut self.tree)))
     }
 
     fn clear_mapped(&mut self, file: u64, range: Range<u64>) -> io::Result<()> {

@@ -23,7 +23,7 @@ use nix::sys::statvfs::{FsFlags, statvfs};
 use nix::unistd::{AccessFlags, access, getuid};
 
 use super::patch::Patch;
-use super::{bind, memory, remount_read_only};
+use super::{bind, mount_tmpfs, remount_read_only};
 use crate::api::places::{JAVA_COUNTERS, SHARED_TEMPORARY, is_of_host};
 
 /// Pseudo file systems that expose kernel state. Their mount points stay empty.
@@ -114,7 +114,7 @@ impl Layers {
     /// Builds the copy. The calling process must have its own mount namespace.
     pub(super) fn build(left_out: &'static [&'static str], patch: Patch) -> io::Result<Layers> {
         let mounts = Mounts::read()?;
-        memory(STORE)?;
+        mount_tmpfs(STORE)?;
         let mut layers = Layers {
             mounts,
             left_out,
@@ -128,22 +128,22 @@ impl Layers {
         layers.cover(Path::new("/"))?;
         left_out
             .iter()
-            .try_for_each(|folder| fs::create_dir_all(layers.target(folder.as_ref())))?;
+            .try_for_each(|folder| fs::create_dir_all(layers.path_in_copy(folder.as_ref())))?;
         Ok(layers)
     }
 
     /// Translates a host path to its path in the copy.
-    pub(super) fn target(&self, place: &Path) -> PathBuf {
+    pub(super) fn path_in_copy(&self, place: &Path) -> PathBuf {
         self.root.join(place.strip_prefix("/").unwrap_or(place))
     }
 
     /// A copy of a file or folder, even if a world has its own files at that path.
     pub(super) fn copy_of(&mut self, place: &Path) -> io::Result<PathBuf> {
-        if is_of_host(place) && self.target(place).exists() {
-            return Ok(self.target(place));
+        if is_of_host(place) && self.path_in_copy(place).exists() {
+            return Ok(self.path_in_copy(place));
         }
         let root = std::mem::replace(&mut self.root, Path::new(STORE).join("aside"));
-        let copy = self.target(place);
+        let copy = self.path_in_copy(place);
         copy.parent().map_or(Ok(()), fs::create_dir_all)?;
         self.cover(place)?;
         self.root = root;
@@ -152,9 +152,9 @@ impl Layers {
 
     /// Makes a host file or folder visible in the copy.
     pub(super) fn cover(&mut self, place: &Path) -> io::Result<()> {
-        let target = self.target(place);
-        if self.patch.replaces(place) {
-            return self.patch.replace(place, &target);
+        let target = self.path_in_copy(place);
+        if self.patch.hides_host_path(place) {
+            return self.patch.create_replacement(place, &target);
         }
         // A place that cannot be reached is missing in the world, like a mount of another user.
         let Ok(metadata) = fs::symlink_metadata(place) else { return Ok(()) };
@@ -177,7 +177,7 @@ impl Layers {
         let is_root = folder.parent().is_none();
         let has_files = is_root || self.mounts.0.get(folder) != Some(&false);
         let has_mounts = is_root || self.mounts.below(folder).next().is_some();
-        let is_patched = self.patch.changes(folder);
+        let is_patched = self.patch.has_changes_under(folder);
         if has_files && !has_mounts && !is_patched && is_read_only(folder) {
             return self.show_read_only(folder, target);
         }
@@ -190,8 +190,8 @@ impl Layers {
             )
         } else if let Some(entries) = (has_mounts || is_patched).then(|| entries(folder)).flatten()
         {
-            memory(target)?;
-            imitate(folder, target)?;
+            mount_tmpfs(target)?;
+            copy_effective_permissions(folder, target)?;
             entries.into_iter().chain(self.patch.entries_of(folder)).collect()
         } else {
             return self.show_read_only(folder, target);
@@ -202,7 +202,7 @@ impl Layers {
             }
             match self.cover(&place) {
                 // It was removed meanwhile.
-                Err(_) if !place.exists() && !self.patch.changes(&place) => {}
+                Err(_) if !place.exists() && !self.patch.has_changes_under(&place) => {}
                 covered => covered?,
             }
         }
@@ -215,7 +215,7 @@ impl Layers {
         let work = Path::new(STORE).join(format!("work-{}", self.overlays));
         fs::create_dir(&upper)?;
         fs::create_dir(&work)?;
-        imitate(folder, &upper)?;
+        copy_effective_permissions(folder, &upper)?;
         prepare_temporary(folder, &upper)?;
         self.patch.write_below(folder, &upper)?;
         // By a descriptor, because commas and colons have a meaning in the options.
@@ -244,7 +244,7 @@ impl Layers {
         bind(place, target)?;
         remount_read_only(target)?;
         for (point, _) in self.mounts.below(place) {
-            match remount_read_only(&self.target(point)) {
+            match remount_read_only(&self.path_in_copy(point)) {
                 // The world cannot reach it either, or another mount hides it.
                 Err(error)
                     if matches!(
@@ -283,7 +283,7 @@ fn is_leftover(entry: &fs::DirEntry) -> bool {
 }
 
 /// Gives a folder in the copy the permissions that this user has on the host's folder.
-pub(super) fn imitate(folder: &Path, copy: &Path) -> io::Result<()> {
+pub(super) fn copy_effective_permissions(folder: &Path, copy: &Path) -> io::Result<()> {
     let metadata = fs::metadata(folder)?;
     let mut mode = metadata.mode();
     if getuid().is_root() {
@@ -309,17 +309,17 @@ fn prepare_temporary(folder: &Path, upper: &Path) -> io::Result<()> {
         }
         fs::create_dir_all(upper.join(below))?;
         for part in below.ancestors() {
-            imitate(&folder.join(part), &upper.join(part))?;
+            copy_effective_permissions(&folder.join(part), &upper.join(part))?;
         }
         for entry in fs::read_dir(shared).into_iter().flatten().flatten().filter(is_leftover) {
-            hide(&upper.join(below).join(entry.file_name()))?;
+            create_whiteout(&upper.join(below).join(entry.file_name()))?;
         }
     }
     Ok(())
 }
 
 /// Hides a name in an overlay by creating a whiteout: a character device with the number 0.
-pub(super) fn hide(name: &Path) -> io::Result<()> {
+pub(super) fn create_whiteout(name: &Path) -> io::Result<()> {
     Ok(mknod(name, SFlag::S_IFCHR, Mode::empty(), 0)?)
 }
 

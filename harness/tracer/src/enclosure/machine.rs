@@ -8,7 +8,7 @@ use std::path::Path;
 
 use nix::mount::{MsFlags, mount};
 
-use super::{bind, memory, remount_read_only};
+use super::{bind, mount_tmpfs, remount_read_only};
 use crate::api::places::{FIRST_PROGRAM, NAME_FILES, ROOT, address, host_name, own_hosts};
 
 /// The host devices that also exist in a simulation. The tracer answers reads of the random ones.
@@ -36,7 +36,7 @@ const CACHES: [(u8, &str, &str); 4] = [
 
 /// Creates the simulation's /dev, while the host's is still reachable.
 pub(super) fn make_devices(folder: &Path) -> io::Result<()> {
-    memory(folder)?;
+    mount_tmpfs(folder)?;
     for name in DEVICES {
         let device = Path::new("/dev").join(name);
         if device.exists() {
@@ -51,7 +51,7 @@ pub(super) fn make_devices(folder: &Path) -> io::Result<()> {
     }
     let shared = folder.join("shm");
     fs::create_dir(&shared)?;
-    memory(&shared)?;
+    mount_tmpfs(&shared)?;
     fs::set_permissions(shared, Permissions::from_mode(0o1777))?;
     let terminals = folder.join("pts");
     fs::create_dir(&terminals)?;
@@ -82,7 +82,7 @@ pub(super) fn make_names() -> io::Result<()> {
 fn hosts() -> String {
     let mut text = "127.0.0.1 localhost\n::1 ip6-localhost ip6-loopback\n".to_owned();
     if let Some(hosts) = own_hosts() {
-        return text + &hosts.lines();
+        return text + &hosts.etc_hosts_lines();
     }
     for node in 0..u16::from(FIRST_PROGRAM) {
         let _ = writeln!(text, "{} {}", address(node), host_name(node));
@@ -108,7 +108,7 @@ pub(crate) fn processor_mask(first: usize, count: usize) -> String {
 
 /// Makes a /sys with one package of processors, each a core of its own.
 pub(super) fn make_processors(processors: usize) -> io::Result<()> {
-    memory("/sys")?;
+    mount_tmpfs("/sys")?;
     let system = Path::new("/sys/devices/system");
     let write = |folder: &str, files: &[(&str, &str)]| {
         let folder = system.join(folder);

@@ -83,9 +83,9 @@ pub(crate) fn enter(
 
     let layers = Layers::build(&OF_THE_WORLD, patch::Patch::default());
     let mut layers = layers.map_err(failed("make a private copy of the file systems"))?;
-    let inside = |path: &str| layers.target(path.as_ref());
+    let inside = |path: &str| layers.path_in_copy(path.as_ref());
     machine::make_devices(&inside("/dev")).map_err(failed("make /dev for the simulation"))?;
-    memory(inside(ROOT)).map_err(failed("mount the memory of the simulation"))?;
+    mount_tmpfs(inside(ROOT)).map_err(failed("mount the memory of the simulation"))?;
     for folder in [RUN, TEMPORARY] {
         fs::create_dir(inside(folder)).map_err(failed("create a folder of the simulation"))?;
     }
@@ -103,14 +103,15 @@ pub(crate) fn enter(
     {
         layers.cover(&entry).map_err(failed("show a folder of /mnt"))?;
     }
-    let shown = project::show(&setup.fixed_places.clone().unwrap_or_default(), &mut layers);
+    let shown =
+        project::mount_project(&setup.fixed_places.clone().unwrap_or_default(), &mut layers);
     shown.map_err(failed(
         "mount the project and the harness at their fixed paths in the simulation",
     ))?;
     change_root(&layers.root).map_err(failed("enter the private copy"))?;
     fs::create_dir_all(NODES).map_err(failed("create the folder of the nodes"))?;
     let nodes = File::open(NODES).map_err(failed("open the folder of the nodes"))?;
-    memory(NODES).map_err(failed("mount the memory of the nodes"))?;
+    mount_tmpfs(NODES).map_err(failed("mount the memory of the nodes"))?;
     machine::make_names().map_err(failed("make /etc/hosts for the simulation"))?;
     machine::make_processors(processors).map_err(failed("make /sys for the simulation"))?;
     let keeper = keep_processes().map_err(failed("mount /proc for the simulation"))?;
@@ -153,7 +154,7 @@ fn change_root(root: &Path) -> io::Result<()> {
 
 impl Enclosure {
     /// Reads a file of /proc about a traced thread.
-    pub(crate) fn about(&self, thread: i32, file: &str) -> io::Result<Vec<u8>> {
+    pub(crate) fn read_proc_file(&self, thread: i32, file: &str) -> io::Result<Vec<u8>> {
         // /proc itself was replaced, so the path begins at the kept descriptor.
         let opened = nix::fcntl::openat(
             &self.proc,
@@ -167,7 +168,7 @@ impl Enclosure {
     }
 
     /// Opens the memory of a traced thread for writing, which works while it sleeps too.
-    pub(crate) fn memory_of(&self, thread: i32) -> io::Result<File> {
+    pub(crate) fn open_thread_memory(&self, thread: i32) -> io::Result<File> {
         let flags = nix::fcntl::OFlag::O_WRONLY | nix::fcntl::OFlag::O_CLOEXEC;
         let path = format!("{thread}/mem");
         Ok(nix::fcntl::openat(&self.proc, path.as_str(), flags, nix::sys::stat::Mode::empty())?
@@ -175,7 +176,7 @@ impl Enclosure {
     }
 
     /// Reads a link of /proc about a traced thread, such as `cwd`.
-    pub(crate) fn link(&self, thread: i32, link: &str) -> io::Result<PathBuf> {
+    pub(crate) fn read_proc_link(&self, thread: i32, link: &str) -> io::Result<PathBuf> {
         Ok(nix::fcntl::readlinkat(&self.proc, format!("{thread}/{link}").as_str())?.into())
     }
 
@@ -195,7 +196,7 @@ impl Enclosure {
 
     /// The id of a process inside of the world.
     pub(crate) fn inner_id(&self, process: i32) -> io::Result<i32> {
-        let status = self.about(process, "status")?;
+        let status = self.read_proc_file(process, "status")?;
         let status = String::from_utf8_lossy(&status);
         let ids = status.lines().find_map(|line| line.strip_prefix("NSpid:"));
         let id = ids.and_then(|ids| ids.split_ascii_whitespace().last()?.parse().ok());
@@ -269,7 +270,7 @@ fn remount_read_only(target: &Path) -> io::Result<()> {
     Ok(mount(None::<&str>, target, None::<&str>, flags, None::<&str>)?)
 }
 
-pub(crate) fn memory(target: impl AsRef<Path>) -> io::Result<()> {
+pub(crate) fn mount_tmpfs(target: impl AsRef<Path>) -> io::Result<()> {
     let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
     Ok(mount(Some("tmpfs"), target.as_ref(), Some("tmpfs"), flags, Some("mode=755"))?)
 }

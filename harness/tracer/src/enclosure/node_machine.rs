@@ -56,7 +56,7 @@ impl NodeMachine {
     }
 
     /// The tracer's path for an absolute path of the node.
-    pub(crate) fn find(&self, path: PathBuf) -> PathBuf {
+    pub(crate) fn tracer_path(&self, path: PathBuf) -> PathBuf {
         let in_tmp = self.tmp.as_ref().and_then(|OwnTmp { folder, shown }| {
             let below = path.strip_prefix(TMP).ok()?;
             (!shown.iter().any(|name| below.starts_with(name))).then_some((folder, below))

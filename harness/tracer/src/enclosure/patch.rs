@@ -10,10 +10,10 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use nix::unistd::{AccessFlags, access};
 
-use super::layers::{hide, imitate};
-use super::memory;
+use super::layers::{copy_effective_permissions, create_whiteout};
+use super::mount_tmpfs;
 use crate::record::cache::Cache;
-use crate::record::fingerprint::content;
+use crate::record::fingerprint::content_hash;
 use crate::record::snapshot::{Entry, KeptFile, Snapshot};
 
 #[derive(Debug, Default)]
@@ -50,7 +50,7 @@ impl Patch {
                 patch.add_folder(path);
                 patch.written.insert(path.clone());
             }
-            let differs = match patch.replaces(folder) {
+            let differs = match patch.hides_host_path(folder) {
                 true => *entry != Entry::Missing,
                 false => {
                     !is_needed(path)
@@ -59,7 +59,7 @@ impl Patch {
             };
             if differs {
                 if let Entry::File(KeptFile { content: Some(hash), .. }) = entry
-                    && content(&contents.join(hash), &cache) != *hash
+                    && content_hash(&contents.join(hash), &cache) != *hash
                 {
                     return Err(damaged(path));
                 }
@@ -87,12 +87,12 @@ impl Patch {
     }
 
     /// Whether anything changes at this place or below it.
-    pub(super) fn changes(&self, place: &Path) -> bool {
+    pub(super) fn has_changes_under(&self, place: &Path) -> bool {
         self.entries.contains_key(place)
     }
 
     /// Whether the patch completely hides the host's files at this path.
-    pub(super) fn replaces(&self, place: &Path) -> bool {
+    pub(super) fn hides_host_path(&self, place: &Path) -> bool {
         place.ancestors().any(|place| matches!(self.entries.get(place), Some(Some(_))))
     }
 
@@ -113,12 +113,12 @@ impl Patch {
     }
 
     /// Creates a path that the patch [replaces](Patch::replaces).
-    pub(super) fn replace(&self, place: &Path, target: &Path) -> io::Result<()> {
+    pub(super) fn create_replacement(&self, place: &Path, target: &Path) -> io::Result<()> {
         match self.entries.get(place).and_then(Option::as_ref) {
             None | Some(Entry::Missing) => Ok(()),
             Some(entry) if entry.is_folder() => {
                 fs::create_dir_all(target)?;
-                memory(target)?;
+                mount_tmpfs(target)?;
                 self.write_below(place, target)
             }
             Some(entry) => self.write(entry, target),
@@ -131,7 +131,8 @@ impl Patch {
             let target = upper.join(path.strip_prefix(folder).map_err(io::Error::other)?);
             match entry {
                 Some(entry) => self.write(entry, &target)?,
-                None => fs::create_dir_all(&target).and_then(|()| imitate(path, &target))?,
+                None => fs::create_dir_all(&target)
+                    .and_then(|()| copy_effective_permissions(path, &target))?,
             }
         }
         for written in self.written.iter().flat_map(|path| path.strip_prefix(folder)) {
@@ -148,7 +149,7 @@ impl Patch {
         match entry {
             // The layer above a mount point has it already.
             _ if target.symlink_metadata().is_ok() => Ok(()),
-            Entry::Missing => hide(target),
+            Entry::Missing => create_whiteout(target),
             Entry::Link(link) => symlink(link, target),
             Entry::Folder | Entry::ListedFolder => {
                 fs::create_dir(target)?;
@@ -186,7 +187,7 @@ fn is_as_here(path: &Path, entry: &Entry, cache: &Cache) -> bool {
                 && found.len() == kept.size
                 && (found.mode() ^ kept.mode) & 0o700 == 0
                 && kept.modified.is_none_or(|seconds| seconds == found.mtime())
-                && kept.content.as_ref().is_none_or(|hash| *hash == content(path, cache))
+                && kept.content.as_ref().is_none_or(|hash| *hash == content_hash(path, cache))
         }),
     }
 }
@@ -211,7 +212,7 @@ mod tests {
         );
         let mut files = HostFiles::default();
         for name in ["run", "lib", "absent"] {
-            files.note(&root.join(name), Use::Content);
+            files.record_use(&root.join(name), Use::Content);
         }
         let mut snapshot = Snapshot::take(&files, &Fingerprint::default(), None);
         for (path, hash, _) in snapshot.contents() {
@@ -219,7 +220,7 @@ mod tests {
         }
         let replaced = |snapshot: &Snapshot| {
             let patch = Patch::new(snapshot, &root.join("kept"), &[root.join("lib/needed")])?;
-            let paths = patch.entries.keys().filter(|path| patch.replaces(path));
+            let paths = patch.entries.keys().filter(|path| patch.hides_host_path(path));
             io::Result::Ok(Vec::from_iter(
                 paths.map(|it| it.strip_prefix(&root).unwrap().display().to_string()),
             ))

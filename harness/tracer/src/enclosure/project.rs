@@ -14,19 +14,19 @@ use crate::api::places::is_of_host;
 const LINKS_MAX: usize = 20_000;
 
 /// Mounts the project and the first program from the private copy of the host, so that writes still go to memory.
-pub(super) fn show(places: &FixedPlaces, layers: &mut Layers) -> io::Result<()> {
+pub(super) fn mount_project(places: &FixedPlaces, layers: &mut Layers) -> io::Result<()> {
     if let Some(program) = &places.program {
-        let fixed = layers.target(PROGRAM.as_ref());
+        let fixed = layers.path_in_copy(PROGRAM.as_ref());
         fixed.parent().map_or(Ok(()), fs::create_dir_all)?;
         File::create(&fixed)?;
         bind(&layers.copy_of(program)?, &fixed)?;
     }
     let Some(project) = &places.project else { return Ok(()) };
-    let fixed = layers.target(PROJECT.as_ref());
+    let fixed = layers.path_in_copy(PROJECT.as_ref());
     fs::create_dir_all(&fixed)?;
     bind(&layers.copy_of(project)?, &fixed)?;
     for (above, fixed_above) in project.ancestors().zip(project_folders()).skip(1) {
-        link_entries(above, &layers.target(fixed_above))?;
+        link_entries(above, &layers.path_in_copy(fixed_above))?;
     }
     Ok(())
 }

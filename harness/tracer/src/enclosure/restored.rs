@@ -9,7 +9,7 @@ use nix::sched::CloneFlags;
 
 use super::layers::Layers;
 use super::patch::Patch;
-use super::{bind, change_root, memory, separate};
+use super::{bind, change_root, mount_tmpfs, separate};
 use crate::record::snapshot::Snapshot;
 
 /// A project may be in this folder, although it is below /dev.
@@ -31,25 +31,25 @@ pub fn restore(
     let here = std::env::current_dir()?;
     let patch =
         Patch::new(snapshot, contents, &[shared, needed, std::slice::from_ref(&here)].concat())?;
-    if !patch.changes("/".as_ref()) && !snapshot.needs_more_than_files() {
+    if !patch.has_changes_under("/".as_ref()) && !snapshot.needs_more_than_files() {
         return Ok(None);
     }
     let machine = File::open("/")?;
-    let changes_shm = patch.changes(SHM.as_ref());
+    let changes_shm = patch.has_changes_under(SHM.as_ref());
     separate(CloneFlags::empty(), snapshot.user_to_show())
         .map_err(|error| io::Error::other(error.to_string()))?;
     let mut layers = Layers::build(&["/dev", "/proc", "/sys"], patch)?;
     for folder in ["/dev", "/proc"].map(Path::new) {
-        bind(folder, &layers.target(folder))?;
+        bind(folder, &layers.path_in_copy(folder))?;
     }
     if changes_shm {
         layers.cover(SHM.as_ref())?;
     }
     for folder in shared {
-        bind(folder, &layers.target(folder))?;
+        bind(folder, &layers.path_in_copy(folder))?;
     }
     change_root(&layers.root)?;
-    memory("/sys")?;
+    mount_tmpfs("/sys")?;
     fs::write(REFUSED_WRITES, serde_json::to_vec(&snapshot.refused_writes)?)?;
     std::env::set_current_dir(here)?;
     Ok(Some(machine))

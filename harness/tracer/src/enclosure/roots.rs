@@ -101,15 +101,15 @@ pub(crate) fn as_inside(path: &Path) -> PathBuf {
 impl Root {
     /// Reads the root of a thread; none if the tracer sees it as `/`.
     pub(crate) fn read(enclosure: &Enclosure, thread: i32) -> io::Result<Option<Root>> {
-        let prefix = enclosure.link(thread, "root")?;
+        let prefix = enclosure.read_proc_link(thread, "root")?;
         if prefix.parent().is_none() {
             return Ok(None);
         }
         let folder: File =
             openat(&enclosure.proc, format!("{thread}/root").as_str(), FOLDER, Mode::empty())?
                 .into();
-        let own_table = enclosure.about(std::process::id().cast_signed(), "mountinfo")?;
-        let its_table = enclosure.about(thread, "mountinfo")?;
+        let own_table = enclosure.read_proc_file(std::process::id().cast_signed(), "mountinfo")?;
+        let its_table = enclosure.read_proc_file(thread, "mountinfo")?;
         let own_devices = devices(&its_table).difference(&devices(&own_table)).copied().collect();
         Ok(Some(Root { folder, prefix, mounts: matched(&its_table, &own_table), own_devices }))
     }
@@ -140,7 +140,7 @@ impl Root {
     }
 
     /// The tracer's path for an absolute path of the process with this id in the world.
-    pub(crate) fn find(&self, enclosure: &Enclosure, process: i32, path: &Path) -> PathBuf {
+    pub(crate) fn tracer_path(&self, enclosure: &Enclosure, process: i32, path: &Path) -> PathBuf {
         // Their links, such as `self`, mean something else for the tracer.
         let is_special = ["/proc", "/dev"].iter().any(|folder| path.starts_with(folder));
         let path = (!is_special)
@@ -160,8 +160,8 @@ impl Root {
         }
     }
 
-    /// Follows the symbolic links at the end of a result of [`Root::find`].
-    pub(crate) fn follow(
+    /// Follows the symbolic links at the end of a result of [`Root::tracer_path`].
+    pub(crate) fn follow_symlinks(
         &self,
         enclosure: &Enclosure,
         process: i32,
@@ -173,9 +173,11 @@ impl Root {
             };
             found = match found.parent() {
                 Some(folder) if target.is_relative() && !is_of_root(folder) => folder.join(target),
-                folder => {
-                    self.find(enclosure, process, &as_inside(folder.unwrap_or(&found)).join(target))
-                }
+                folder => self.tracer_path(
+                    enclosure,
+                    process,
+                    &as_inside(folder.unwrap_or(&found)).join(target),
+                ),
             };
         }
         found

@@ -15,7 +15,7 @@ const RECORDS_MAX: usize = 500_000;
 /// Maximum number of bytes of a log line that are inspected.
 const LINE_MAX: usize = 4_000;
 
-/// The records of a world. Their times are those of the world until [`World::observed`].
+/// The records of a world. Their times are those of the world until [`World::finish_observing`].
 #[derive(Default)]
 pub(crate) struct Observing {
     /// None if nothing is recorded.
@@ -42,7 +42,7 @@ impl Observing {
     }
 
     /// The lines that these bytes complete in the log of a node.
-    pub(crate) fn lines(&mut self, node: u16, bytes: &[u8]) -> Vec<String> {
+    pub(crate) fn take_complete_lines(&mut self, node: u16, bytes: &[u8]) -> Vec<String> {
         let Some((_, open)) = self.logs.get_mut(&node) else { return Vec::new() };
         let mut lines = Vec::new();
         for part in bytes.split_inclusive(|byte| *byte == b'\n') {
@@ -74,9 +74,9 @@ impl Observing {
 impl World {
     /// Whether events of this kind are needed now. Each write to a socket costs a ptrace stop, so only triggered faults
     /// ask for those.
-    pub(crate) fn heeds(&self, is_wanted: impl Fn(Kind) -> bool) -> bool {
+    pub(crate) fn needs_events(&self, is_wanted: impl Fn(Kind) -> bool) -> bool {
         self.observing.wanted.is_some() && (is_wanted(Kind::Log) || is_wanted(Kind::Sync))
-            || self.triggered_faults.awaits(self.clock.now, is_wanted)
+            || self.triggered_faults.is_waiting_for(self.clock.now, is_wanted)
     }
 
     /// Notes an event that is about to happen, and performs a triggered fault that comes before it.
@@ -88,7 +88,7 @@ impl World {
         if event.kind.is_of_file() {
             self.observing.note_change(event.node);
         }
-        let due = self.triggered_faults.count(self.clock.now, &event);
+        let due = self.triggered_faults.count_event(self.clock.now, &event);
         self.record_occurrence(event, due.is_some());
         match due {
             Some(index) if !self.triggered_faults.is_after(index) => {
@@ -114,12 +114,12 @@ impl World {
 
     fn stack_of(&mut self, id: Id, is_at_entry: bool) -> Option<Vec<String>> {
         let tracee = self.threads.get(&id)?.tracee;
-        let maps = self.enclosure.about(tracee.0, "maps").ok()?;
-        self.observing.stacks.of(tracee, &String::from_utf8_lossy(&maps), is_at_entry)
+        let maps = self.enclosure.read_proc_file(tracee.0, "maps").ok()?;
+        self.observing.stacks.unwind(tracee, &String::from_utf8_lossy(&maps), is_at_entry)
     }
 
     /// The records at the end of the world, if any were wanted.
-    pub(crate) fn observed(&mut self) -> Result<Option<Observed>, WorldError> {
+    pub(crate) fn finish_observing(&mut self) -> Result<Option<Observed>, WorldError> {
         if self.observing.wanted.is_none() {
             return Ok(None);
         }
@@ -147,9 +147,9 @@ mod tests {
     fn a_line_may_be_written_in_parts() {
         let mut observing = Observing::default();
         observing.note_start(1, [(0, 0); 2]);
-        assert_eq!(observing.lines(1, b"one\r\n\ntw"), ["one"]);
-        assert_eq!(observing.lines(1, b"o\nthree\n"), ["two", "three"]);
-        assert!(observing.lines(1, &[b'x'; 5_000]).is_empty());
-        assert_eq!(observing.lines(1, b"\n")[0].len(), LINE_MAX);
+        assert_eq!(observing.take_complete_lines(1, b"one\r\n\ntw"), ["one"]);
+        assert_eq!(observing.take_complete_lines(1, b"o\nthree\n"), ["two", "three"]);
+        assert!(observing.take_complete_lines(1, &[b'x'; 5_000]).is_empty());
+        assert_eq!(observing.take_complete_lines(1, b"\n")[0].len(), LINE_MAX);
     }
 }

@@ -92,7 +92,7 @@ impl TriggeredFaults {
         }
     }
 
-    pub(crate) fn among(self, groups: &[NodeGroup]) -> TriggeredFaults {
+    pub(crate) fn with_node_groups(self, groups: &[NodeGroup]) -> TriggeredFaults {
         TriggeredFaults { groups: groups.to_vec(), ..self }
     }
 
@@ -144,7 +144,7 @@ impl TriggeredFaults {
     }
 
     /// Whether a triggered fault waits for an event of such a kind.
-    pub(crate) fn awaits(&self, now: u64, is_wanted: impl Fn(Kind) -> bool) -> bool {
+    pub(crate) fn is_waiting_for(&self, now: u64, is_wanted: impl Fn(Kind) -> bool) -> bool {
         let mut waiting = self.pending.iter().filter(|pending| pending.is_waiting(now));
         waiting.any(|pending| is_wanted(pending.fault.trigger.kind))
     }
@@ -163,14 +163,14 @@ impl TriggeredFaults {
     }
 
     /// Counts an event for the first triggered fault that it matches. Returns that fault if it should fire now.
-    pub(crate) fn count(&mut self, now: u64, event: &Occurrence) -> Option<usize> {
+    pub(crate) fn count_event(&mut self, now: u64, event: &Occurrence) -> Option<usize> {
         let index = self.pending.iter().position(|pending| {
             let trigger = &pending.fault.trigger;
             pending.is_waiting(now)
                 && trigger.kind == event.kind
                 && pending.counts_events_of(event.node, &self.leaders)
                 && self.is_exposed(event.node, pending.fault.effect)
-                && trigger.fits(&event.name)
+                && trigger.matches_name(&event.name)
         })?;
         let pending = &mut self.pending[index];
         pending.seen += 1;
@@ -187,7 +187,7 @@ impl TriggeredFaults {
     }
 
     /// Schedules a triggered fault to fire after the current call of a thread.
-    pub(crate) fn follow(&mut self, index: usize, id: Id) {
+    pub(crate) fn fire_after_call(&mut self, index: usize, id: Id) {
         if let Stage::Due(_, thread) = &mut self.pending[index].stage {
             *thread = Some(id);
         }
@@ -200,7 +200,7 @@ impl TriggeredFaults {
     }
 
     /// Whether a triggered fault keeps this thread of a node from running.
-    pub(crate) fn holds(&self, node: u16, id: Id) -> bool {
+    pub(crate) fn is_blocking_thread(&self, node: u16, id: Id) -> bool {
         self.stalled.values().any(|stalled| *stalled == id)
             || self.paused.values().any(|nodes| nodes.contains(&node))
     }
@@ -376,7 +376,7 @@ mod tests {
     /// The first of the nodes 1 to 3 whose sync begins a fault.
     fn struck(faults: &mut TriggeredFaults) -> Option<u16> {
         let sync = |node| Occurrence { node, thread: None, kind: Kind::Sync, name: String::new() };
-        (1..=3).find(|node| faults.count(0, &sync(*node)).is_some())
+        (1..=3).find(|node| faults.count_event(0, &sync(*node)).is_some())
     }
 
     fn waiting_for(trigger: &str) -> TriggeredFaults {

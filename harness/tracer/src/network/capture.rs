@@ -76,7 +76,7 @@ impl Capture {
     }
 
     /// Records a part that one end sends. `ends` has the node and the port of each [`Side`].
-    pub(super) fn segment(
+    pub(super) fn record_segment(
         &mut self,
         now: u64,
         (id, from): (Id, Side),
@@ -110,14 +110,14 @@ impl Capture {
     }
 
     /// Notes that the oldest data of one end has arrived, or has met no socket.
-    pub(super) fn delivered(&mut self, (id, from): (Id, Side), arrival: Option<u64>) {
+    pub(super) fn record_delivery(&mut self, (id, from): (Id, Side), arrival: Option<u64>) {
         let sender = self.connections.get_mut(&id).map(|senders| &mut senders[from as usize]);
         if let Some(position) = sender.and_then(|sender| sender.under_way.pop_front()) {
             self.messages[position].arrival = arrival.map(u64::cast_signed);
         }
     }
 
-    pub(super) fn datagram(
+    pub(super) fn record_datagram(
         &mut self,
         now: u64,
         route: Link,

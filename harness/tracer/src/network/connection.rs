@@ -157,7 +157,7 @@ impl End {
         self.bytes < WINDOW
     }
 
-    pub(super) fn due(&self) -> Option<u64> {
+    pub(super) fn next_due_time(&self) -> Option<u64> {
         self.segments.front().map(|(due, _)| *due)
     }
 
@@ -170,7 +170,7 @@ impl End {
     }
 
     /// Lets all segments arrive by this time. Returns whether one was due later.
-    pub(super) fn hurry(&mut self, latest: u64) -> bool {
+    pub(super) fn limit_arrival_times(&mut self, latest: u64) -> bool {
         self.segments.iter_mut().for_each(|(due, _)| *due = latest.min(*due));
         let was_later = self.last > latest;
         self.last = self.last.min(latest);

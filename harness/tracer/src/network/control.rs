@@ -24,10 +24,13 @@ pub(crate) type Control = (i32, i32, Vec<u8>);
 
 impl Socket {
     /// The header of a datagram that it sends with these control messages.
-    pub(super) fn header(&self, to: IpAddr, mut control: &[u8]) -> io::Result<Header> {
+    pub(super) fn outgoing_header(&self, to: IpAddr, mut control: &[u8]) -> io::Result<Header> {
         let option = |v4, v6| {
             let (level, name) = if to.is_ipv4() { (IPPROTO_IP, v4) } else { (IPPROTO_IPV6, v6) };
-            self.options.number(level, name).map(|value| value as i32).filter(|value| *value >= 0)
+            self.options
+                .integer_value(level, name)
+                .map(|value| value as i32)
+                .filter(|value| *value >= 0)
         };
         let mut header = Header {
             hops: option(IP_TTL, IPV6_UNICAST_HOPS).unwrap_or(DEFAULT_HOPS),
@@ -56,7 +59,7 @@ impl Socket {
     }
 
     /// The control messages that it has asked for, about a datagram to this address.
-    pub(super) fn control(&self, to: IpAddr, header: Header) -> Vec<Control> {
+    pub(super) fn control_messages(&self, to: IpAddr, header: Header) -> Vec<Control> {
         let interface = if to.is_loopback() { 1_u32 } else { 2 }.to_ne_bytes();
         let [hops, class] = [header.hops, header.class].map(|field| field.to_ne_bytes().to_vec());
         let info_v6 = |ip: std::net::Ipv6Addr| [&ip.octets()[..], &interface].concat();

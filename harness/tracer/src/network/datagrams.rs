@@ -54,7 +54,8 @@ impl Socket {
 
     /// Keeps a datagram for the program. Returns false if there is no room.
     pub(super) fn receive(&mut self, datagram: Datagram) -> io::Result<bool> {
-        let room = self.options.number(SOL_SOCKET, libc::SO_RCVBUF).map_or(BUFFER.0, |set| 2 * set);
+        let room =
+            self.options.integer_value(SOL_SOCKET, libc::SO_RCVBUF).map_or(BUFFER.0, |set| 2 * set);
         let used: usize = self.received.iter().map(|kept| kept.data.len() + OVERHEAD).sum();
         if used as u64 > room.min(BUFFER.1) {
             return Ok(false);
@@ -111,7 +112,7 @@ impl Network {
             return error(EMSGSIZE);
         }
         let target = socket.target(to)?;
-        let header = socket.header(to.ip(), control)?;
+        let header = socket.outgoing_header(to.ip(), control)?;
         self.bind_if_needed(key, file)?;
         let socket = self.socket(key)?;
         let node = socket.node;
@@ -139,10 +140,10 @@ impl Network {
             return self.deliver_packet(now, packet);
         }
         let data = packet.data.as_ref().map(|(data, _)| data);
-        let arrivals = self.links.datagram(now, packet.route, data.map_or(0, Vec::len));
+        let arrivals = self.links.schedule_datagram(now, packet.route, data.map_or(0, Vec::len));
         if let Some((capture, data)) = self.capture.as_mut().zip(data) {
             let ports = (packet.from.port(), packet.to.port());
-            capture.datagram(now, packet.route, ports, data, arrivals.first().copied());
+            capture.record_datagram(now, packet.route, ports, data, arrivals.first().copied());
         }
         for due in arrivals {
             if self.packets.len() >= UNDER_WAY_MAX {
@@ -178,7 +179,7 @@ impl Network {
             (Some(key), Some((data, header))) => {
                 let socket = self.socket(key)?;
                 let sender = addresses::encode(socket.family, from);
-                let control = socket.control(to.ip(), header);
+                let control = socket.control_messages(to.ip(), header);
                 if !socket.receive(Datagram { data, sender, control })? {
                     self.links.packets.overflowed += 1;
                 }

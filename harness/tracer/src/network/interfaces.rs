@@ -124,12 +124,12 @@ impl Interface {
 }
 
 /// The answer to SIOCGIFCONF: a `struct ifreq` for each IPv4 address.
-pub(crate) fn configuration(node: u16) -> Vec<u8> {
+pub(crate) fn interface_list(node: u16) -> Vec<u8> {
     interfaces(node).map(|interface| interface.request(&sockaddr(interface.v4.0))).concat()
 }
 
 /// The answer to an ioctl about one interface; none if the world does not know the ioctl.
-pub(crate) fn control(
+pub(crate) fn answer_ioctl(
     node: u16,
     command: u64,
     request: &[u8; REQUEST],

@@ -83,7 +83,11 @@ impl Links {
         self.cuts = links;
     }
 
-    pub(super) fn shape(&mut self, now: u64, links: BTreeMap<u32, (LinkConditions, PacketFaults)>) {
+    pub(super) fn set_conditions(
+        &mut self,
+        now: u64,
+        links: BTreeMap<u32, (LinkConditions, PacketFaults)>,
+    ) {
         let shaped = links.into_iter().map(|(key, (conditions, faults))| {
             let before = self.shaped.get(&key).filter(|before| before.faults.forgets_connections);
             let forgot = before.map_or(now, |before| before.knows_since);
@@ -99,7 +103,7 @@ impl Links {
 
     /// Whether a packet arrives that belongs to a connection which was opened at this time. Counts
     /// those that do not.
-    pub(super) fn carries(&mut self, link: Link, opened: u64) -> bool {
+    pub(super) fn admit_packet(&mut self, link: Link, opened: u64) -> bool {
         let is_cut = self.cuts.contains(&link);
         let is_forgotten =
             self.shaped.get(&link_key(link)).is_some_and(|link| opened < link.knows_since);
@@ -179,7 +183,7 @@ impl Links {
     }
 
     /// The arrival time of a segment sent now, including retransmissions. `None` if the link answers it with resets.
-    pub(super) fn segment(&mut self, now: u64, link: Link, size: usize) -> Option<u64> {
+    pub(super) fn schedule_segment(&mut self, now: u64, link: Link, size: usize) -> Option<u64> {
         self.count_message(link, size);
         let resets = self.shaped.get(&link_key(link)).map_or(0.0, |shaped| shaped.faults.resets);
         if !self.cuts.contains(&link) && self.happens(resets) {
@@ -201,9 +205,9 @@ impl Links {
     }
 
     /// The times at which a datagram that is sent now arrives.
-    pub(super) fn datagram(&mut self, now: u64, link: Link, size: usize) -> Vec<u64> {
+    pub(super) fn schedule_datagram(&mut self, now: u64, link: Link, size: usize) -> Vec<u64> {
         self.count_message(link, size);
-        if !self.carries(link, now) {
+        if !self.admit_packet(link, now) {
             return Vec::new();
         }
         if self.shaped.get(&link_key(link)).is_some_and(|shaped| shaped.busy > now + QUEUE) {

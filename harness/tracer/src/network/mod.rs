@@ -110,7 +110,7 @@ impl Network {
             serial: 0,
             watcher: Epoll::new(EpollCreateFlags::EPOLL_CLOEXEC)?,
             calls: None,
-            gate: unix::gate()?,
+            gate: unix::create_tracer_listener()?,
             agenda: BTreeSet::new(),
             overdue: BTreeSet::new(),
             full: BTreeSet::new(),
@@ -155,7 +155,7 @@ impl Network {
 
     /// Collects what programs have sent, and delivers what is due. Returns false if no socket can have changed since
     /// the last call.
-    pub(crate) fn carry(&mut self, now: u64) -> io::Result<bool> {
+    pub(crate) fn collect_and_deliver(&mut self, now: u64) -> io::Result<bool> {
         let has_changed = self.calls.is_some() || self.next_event().is_some_and(|time| time <= now);
         if self.calls.is_some() {
             self.collect(now)?;

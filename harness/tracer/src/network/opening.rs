@@ -9,7 +9,7 @@ use nix::errno::Errno;
 use nix::sys::socket::SockType;
 
 use super::connection::{Connection, End, Opening, Side};
-use super::segments::interest;
+use super::segments::epoll_interest;
 use super::{Event, Network, Protocol, Socket, addresses, error, key_of, unix};
 use crate::clock::SECOND;
 use crate::tracer::tables::Id;
@@ -91,7 +91,8 @@ impl Network {
     pub(crate) fn continue_in_background(&mut self, id: Id) -> io::Result<()> {
         let Some(connection) = self.connections.get_mut(&id) else { return Ok(()) };
         if let Some(file) = connection.opening.as_mut().and_then(|opening| opening.waiting.take()) {
-            connection.ends[Side::Client as usize].file = Some(unix::attach(&self.gate, &file)?);
+            connection.ends[Side::Client as usize].file =
+                Some(unix::connect_to_tracer(&self.gate, &file)?);
             // A socket with a full buffer is not writable, like one that is not connected yet.
             unix::send(&file, &STUFFING)?;
         }
@@ -117,7 +118,7 @@ impl Network {
         if attempt > REPETITIONS {
             return self.fail(id, ETIMEDOUT);
         }
-        if self.links.carries(route, now) && self.links.carries((route.1, route.0), now) {
+        if self.links.admit_packet(route, now) && self.links.admit_packet((route.1, route.0), now) {
             let Some(listener) = self.receiver(Protocol::Tcp, route.1, from, to) else {
                 return self.fail(id, ECONNREFUSED);
             };
@@ -163,7 +164,7 @@ impl Network {
         let Some(connection) = self.connections.get_mut(&id) else { return Ok(()) };
         let client = &mut connection.ends[Side::Client as usize];
         match (connection.opening.take().and_then(|opening| opening.waiting), &client.file) {
-            (Some(file), _) => client.file = Some(unix::attach(&self.gate, &file)?),
+            (Some(file), _) => client.file = Some(unix::connect_to_tracer(&self.gate, &file)?),
             (None, Some(file)) => _ = unix::receive(file, &mut self.buffer[..STUFFING.len()]),
             (None, None) => {}
         }
@@ -173,7 +174,7 @@ impl Network {
             end.heard = now;
             if let Some(file) = &end.file {
                 unix::peek_in_sequence(file)?;
-                self.watcher.add(file, interest(id, side))?;
+                self.watcher.add(file, epoll_interest(id, side))?;
             }
         }
         self.socket(client)?.peer = Some(to);
@@ -193,7 +194,10 @@ impl Network {
     }
 
     /// Recognises a socket that a program has just accepted; none if it is a Unix socket.
-    pub(crate) fn accepted(&mut self, file: BorrowedFd<'_>) -> io::Result<Option<&Socket>> {
+    pub(crate) fn register_accepted_socket(
+        &mut self,
+        file: BorrowedFd<'_>,
+    ) -> io::Result<Option<&Socket>> {
         let id: Option<Id> = unix::peer_name(file).and_then(|name| name.parse().ok());
         let Some(id) = id else { return Ok(None) };
         let Some(socket) = self.sockets.remove(&(UNACCEPTED | u64::from(id))) else {

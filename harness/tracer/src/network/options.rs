@@ -50,12 +50,12 @@ impl Options {
         found.map(|(_, _, value)| value.as_slice())
     }
 
-    pub(super) fn number(&self, level: i32, name: i32) -> Option<u64> {
+    pub(super) fn integer_value(&self, level: i32, name: i32) -> Option<u64> {
         self.value(level, name)?.first_chunk().map(|bytes| u32::from_ne_bytes(*bytes).into())
     }
 
     pub(super) fn is_on(&self, level: i32, name: i32) -> bool {
-        self.number(level, name).is_some_and(|value| value != 0)
+        self.integer_value(level, name).is_some_and(|value| value != 0)
     }
 
     /// Whether closing the socket resets its connection: it lingers for 0 seconds.
@@ -66,12 +66,12 @@ impl Options {
 
     /// The time for which sent data may stay unacknowledged, if the program has limited it.
     pub(super) fn user_timeout(&self) -> Option<u64> {
-        let milliseconds = self.number(IPPROTO_TCP, libc::TCP_USER_TIMEOUT)?;
+        let milliseconds = self.integer_value(IPPROTO_TCP, libc::TCP_USER_TIMEOUT)?;
         (milliseconds > 0).then_some(milliseconds * SECOND / 1_000)
     }
 
     pub(super) fn keepalive(&self) -> Option<Keepalive> {
-        let number = |name, default| self.number(IPPROTO_TCP, name).unwrap_or(default);
+        let number = |name, default| self.integer_value(IPPROTO_TCP, name).unwrap_or(default);
         self.is_on(SOL_SOCKET, SO_KEEPALIVE).then(|| Keepalive {
             idle: number(libc::TCP_KEEPIDLE, 7_200) * SECOND,
             interval: number(libc::TCP_KEEPINTVL, 75) * SECOND,

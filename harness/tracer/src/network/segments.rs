@@ -25,7 +25,7 @@ const AFTER_LOSS_MAX: u64 = 3 * SECOND;
 const BATCH: usize = 64;
 
 /// The events that the watcher reports for one end of a connection.
-pub(super) fn interest(id: Id, side: Side) -> EpollEvent {
+pub(super) fn epoll_interest(id: Id, side: Side) -> EpollEvent {
     EpollEvent::new(
         EpollFlags::EPOLLIN | EpollFlags::EPOLLRDHUP | EpollFlags::EPOLLET,
         u64::from(id) << 1 | side as u64,
@@ -35,14 +35,18 @@ pub(super) fn interest(id: Id, side: Side) -> EpollEvent {
 impl Network {
     /// Replaces the conditions of all links. A segment's retransmissions were drawn when it was sent, as if the loss
     /// would last, so they are cut short on a link that is healthy now.
-    pub(crate) fn shape(&mut self, now: u64, links: BTreeMap<u32, (LinkConditions, PacketFaults)>) {
-        self.links.shape(now, links);
+    pub(crate) fn set_link_conditions(
+        &mut self,
+        now: u64,
+        links: BTreeMap<u32, (LinkConditions, PacketFaults)>,
+    ) {
+        self.links.set_conditions(now, links);
         let latest = now + AFTER_LOSS_MAX;
         for (&id, connection) in &mut self.connections {
             for side in Side::BOTH {
                 let is_healthy = !self.links.is_shaped(connection.route(side));
                 let end = &mut connection.ends[side as usize];
-                if is_healthy && end.held.is_none() && end.hurry(latest) {
+                if is_healthy && end.held.is_none() && end.limit_arrival_times(latest) {
                     self.agenda.insert((latest, Event::Connection(id)));
                 }
             }
@@ -101,9 +105,9 @@ impl Network {
                 part = Part::Reset;
             }
             if let Some(capture) = &mut self.capture {
-                capture.segment(now, (id, side), ends, &part);
+                capture.record_segment(now, (id, side), ends, &part);
             }
-            let Some(due) = self.links.segment(now, route, size) else {
+            let Some(due) = self.links.schedule_segment(now, route, size) else {
                 for side in Side::BOTH {
                     self.abort(id, side, ECONNRESET);
                 }
@@ -135,7 +139,7 @@ impl Network {
             if let Some(end) = end.filter(|end| !had_room && end.has_room() && !end.is_finished)
                 && let Some(file) = &end.file
             {
-                self.watcher.add(file, interest(id, side))?;
+                self.watcher.add(file, epoll_interest(id, side))?;
                 self.collect_from(now, id, side, usize::MAX, true)?;
             }
         }
@@ -149,7 +153,7 @@ impl Network {
     fn deliver_next(&mut self, now: u64, id: Id, from: Side) -> bool {
         let Some(connection) = self.connections.get_mut(&id) else { return false };
         let route = connection.route(from);
-        let Some(due) = connection.ends[from as usize].due() else { return false };
+        let Some(due) = connection.ends[from as usize].next_due_time() else { return false };
         if due > now {
             self.agenda.insert((due, Event::Connection(id)));
             return false;
@@ -158,13 +162,13 @@ impl Network {
             self.overdue.insert(Event::Connection(id));
             return false;
         }
-        if !self.links.carries(route, connection.opened) {
+        if !self.links.admit_packet(route, connection.opened) {
             self.hold(now, id, from);
             return false;
         }
         let delivery = connection.deliver(now, from);
         if let Some(capture) = self.capture.as_mut().filter(|_| delivery != Delivery::NoRoom) {
-            capture.delivered((id, from), (delivery == Delivery::Done).then_some(now));
+            capture.record_delivery((id, from), (delivery == Delivery::Done).then_some(now));
         }
         match delivery {
             Delivery::Done => {
@@ -275,13 +279,14 @@ impl Network {
         };
         let next = if now < end.heard + settings.idle {
             end.heard + settings.idle
-        } else if end.due().is_some() {
+        } else if end.next_due_time().is_some() {
             now + settings.idle
         } else if gives_up {
             self.abort(id, side, ETIMEDOUT);
             self.agenda.insert((now, Event::Connection(id)));
             return;
-        } else if !routes.into_iter().all(|route| self.links.carries(route, connection.opened)) {
+        } else if !routes.into_iter().all(|route| self.links.admit_packet(route, connection.opened))
+        {
             end.keepalive.0 += 1;
             now + settings.interval
         } else if is_known {

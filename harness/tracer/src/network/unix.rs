@@ -35,7 +35,7 @@ pub(super) fn is_open(kind: SockType, name: &str) -> bool {
 }
 
 /// The socket at which programs' sockets are connected to the tracer.
-pub(super) fn gate() -> io::Result<OwnedFd> {
+pub(super) fn create_tracer_listener() -> io::Result<OwnedFd> {
     let gate = new(SockType::Stream)?;
     bind(&gate, GATE)?;
     socket::listen(&gate, Backlog::new(1)?)?;
@@ -43,7 +43,7 @@ pub(super) fn gate() -> io::Result<OwnedFd> {
 }
 
 /// Connects a program's socket to the tracer. Returns the tracer's end.
-pub(super) fn attach(gate: &OwnedFd, socket: &OwnedFd) -> io::Result<OwnedFd> {
+pub(super) fn connect_to_tracer(gate: &OwnedFd, socket: &OwnedFd) -> io::Result<OwnedFd> {
     connect(socket, GATE)?;
     let end = socket::accept4(gate.as_raw_fd(), FLAGS)?;
     // SAFETY: the kernel has just created it for this process.

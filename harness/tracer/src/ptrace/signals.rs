@@ -18,7 +18,7 @@ extern "C" fn request_stop(_: i32) {
 }
 
 /// Installs the signal handlers. Returns the previous ones.
-pub(crate) fn listen() -> [libc::sighandler_t; 3] {
+pub(crate) fn install_handlers() -> [libc::sighandler_t; 3] {
     let handler = request_stop as extern "C" fn(i32) as libc::sighandler_t;
     SIGNALS.map(|signal| {
         // SAFETY: the handler only stores a flag.
@@ -32,8 +32,8 @@ pub(crate) fn listen() -> [libc::sighandler_t; 3] {
     })
 }
 
-/// Undoes [`listen`].
-pub(crate) fn restore(before: [libc::sighandler_t; 3]) {
+/// Undoes [`install_handlers`].
+pub(crate) fn restore_handlers(before: [libc::sighandler_t; 3]) {
     for (signal, before) in SIGNALS.into_iter().zip(before) {
         // SAFETY: these handlers were there before.
         unsafe { libc::signal(signal, before) };

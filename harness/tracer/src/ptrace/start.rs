@@ -94,7 +94,7 @@ pub(crate) fn start(
 /// Makes this process ready for the program.
 fn prepare(null: &File, log: &File, folder: &Path, filter: &[libc::sock_filter]) -> io::Result<()> {
     nix::unistd::setsid()?;
-    resources::limits::fix()?;
+    resources::limits::pin_for_simulation()?;
     std::env::set_current_dir(folder)?;
     let check = |result: i64| match result {
         -1 => Err(io::Error::last_os_error()),

@@ -21,7 +21,7 @@ pub(crate) const REPLACED: [u8; 4] = [0x0f, 0x0b, 0x1e, 0xfa];
 const UNWINDER: &str = "_Unwind_RaiseException";
 
 /// Replaces the unwinder's ENDBR64 by UD2, if this mapping contains the unwinder.
-pub(crate) fn replace(thread: Tracee, mapping: &Mapping<'_>) -> io::Result<()> {
+pub(crate) fn patch_unwinder(thread: Tracee, mapping: &Mapping<'_>) -> io::Result<()> {
     if !mapping.file.contains("/libgcc_s") {
         return Ok(());
     }

@@ -145,7 +145,7 @@ impl Tracee {
     }
 
     /// The id of a new thread, after [`Stop::Made`].
-    pub(crate) fn made(self) -> io::Result<Tracee> {
+    pub(crate) fn new_thread(self) -> io::Result<Tracee> {
         let mut message: libc::c_ulong = 0;
         // SAFETY: the kernel writes one word.
         check(unsafe { libc::ptrace(libc::PTRACE_GETEVENTMSG, self.0, 0, &raw mut message) })?;
@@ -297,7 +297,7 @@ impl Tracee {
     }
 
     /// The signals that wait for the thread alone, or for any thread of its process.
-    pub(crate) fn pending(self, of_process: bool) -> io::Result<Vec<SignalInfo>> {
+    pub(crate) fn pending_signal_infos(self, of_process: bool) -> io::Result<Vec<SignalInfo>> {
         /// Maximum number of pending signals that are read.
         const MOST: usize = 64;
         let arguments =
@@ -312,8 +312,10 @@ impl Tracee {
 
     /// Like `pending`, but as a bit set.
     pub(crate) fn pending_signals(self, of_process: bool) -> io::Result<u64> {
-        let pending = self.pending(of_process)?;
-        Ok(pending.iter().fold(0, |set, info| set | crate::scheduler::delivery::bit(info.0[0])))
+        let pending = self.pending_signal_infos(of_process)?;
+        Ok(pending
+            .iter()
+            .fold(0, |set, info| set | crate::scheduler::delivery::signal_bit(info.0[0])))
     }
 }
 

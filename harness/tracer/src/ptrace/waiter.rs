@@ -89,28 +89,28 @@ impl Waiter {
             }
             match next_stop(wanted, 0)? {
                 Some((found, stop)) if found == ids[0] => return Ok(Some(stop)),
-                Some((found, stop)) => self.keep(found, stop),
+                Some((found, stop)) => self.buffer_stop(found, stop),
                 None => return check_timeout(began).map(|()| None),
             }
         }
     }
 
     /// Gives the processor to a thread for a moment. Returns its stop, if it has one by then.
-    pub(crate) fn look(
+    pub(crate) fn poll_stop(
         &mut self,
         thread: Tracee,
         began: &mut Option<Duration>,
     ) -> Result<Option<Stop>, NoStop> {
         std::thread::yield_now();
         while let Some((found, stop)) = next_stop(-1, libc::WNOHANG)? {
-            self.keep(found, stop);
+            self.buffer_stop(found, stop);
         }
         check_timeout(began)?;
         Ok(self.early.remove(&thread.0))
     }
 
     /// Buffers a thread's stop until it is waited for.
-    pub(crate) fn keep(&mut self, thread: Tracee, stop: Stop) {
+    pub(crate) fn buffer_stop(&mut self, thread: Tracee, stop: Stop) {
         self.early.insert(thread.0, stop);
     }
 

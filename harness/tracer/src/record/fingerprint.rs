@@ -21,14 +21,14 @@ pub struct Fingerprint {
 }
 
 impl Fingerprint {
-    /// A fingerprint that only names these files, until [`Fingerprint::now`] looks at them.
-    pub(crate) fn naming(files: impl IntoIterator<Item = String>) -> Fingerprint {
+    /// A fingerprint that only names these files, until [`Fingerprint::capture`] looks at them.
+    pub(crate) fn from_file_names(files: impl IntoIterator<Item = String>) -> Fingerprint {
         let code = files.into_iter().map(|path| (path, String::new())).collect();
         Fingerprint { code, ..Fingerprint::default() }
     }
 
     /// The fingerprint of this machine and these files, as they are now.
-    pub(crate) fn now<'a>(
+    pub(crate) fn capture<'a>(
         files: impl IntoIterator<Item = &'a String>,
         cache: &Cache,
     ) -> Fingerprint {
@@ -41,7 +41,7 @@ impl Fingerprint {
             kernel: kernel.trim().to_owned(),
             code: files
                 .into_iter()
-                .map(|path| (path.clone(), content(path.as_ref(), cache)))
+                .map(|path| (path.clone(), content_hash(path.as_ref(), cache)))
                 .collect(),
         }
     }
@@ -57,13 +57,13 @@ impl Fingerprint {
 
     /// Whether a program with the bytes of this file ran.
     pub fn includes(&self, program: &Path) -> bool {
-        let content = content(program, &Cache::open());
+        let content = content_hash(program, &Cache::open());
         self.code.values().any(|ran| *ran == content)
     }
 
     /// The changes since the fingerprint was taken, one sentence each.
-    pub fn changes(&self) -> Vec<String> {
-        let now = Fingerprint::now(self.code.keys(), &Cache::open());
+    pub fn describe_changes(&self) -> Vec<String> {
+        let now = Fingerprint::capture(self.code.keys(), &Cache::open());
         let mut changes = Vec::new();
         for (what, before, now) in
             [("processor", &self.processor, &now.processor), ("kernel", &self.kernel, &now.kernel)]
@@ -82,7 +82,7 @@ impl Fingerprint {
 }
 
 /// The hash of a file as a fingerprint has it, or the reason why there is none.
-pub(crate) fn content(path: &Path, cache: &Cache) -> String {
+pub(crate) fn content_hash(path: &Path, cache: &Cache) -> String {
     match cache.get(path, "hash", || hash_file(path)) {
         Ok(hash) => format!("{hash:016x}"),
         Err(error) => error.to_string(),
@@ -98,11 +98,15 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("program").to_string_lossy().into_owned();
         fs::write(&path, "1").unwrap();
-        let before = Fingerprint::now([&path], &Cache::open());
-        assert_eq!(before.changes(), [""; 0]);
+        let before = Fingerprint::capture([&path], &Cache::open());
+        assert_eq!(before.describe_changes(), [""; 0]);
         fs::write(&path, "2").unwrap();
-        assert_eq!(before.changes(), [format!("{path} has changed")]);
+        assert_eq!(before.describe_changes(), [format!("{path} has changed")]);
         let other = Fingerprint { kernel: "5.0".to_owned(), ..before };
-        assert!(other.changes()[0].ends_with("and was 5.0"), "{:?}", other.changes());
+        assert!(
+            other.describe_changes()[0].ends_with("and was 5.0"),
+            "{:?}",
+            other.describe_changes()
+        );
     }
 }

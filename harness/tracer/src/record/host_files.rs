@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 
 use crate::record::cache::Cache;
-use crate::record::fingerprint::content;
+use crate::record::fingerprint::content_hash;
 use crate::record::log::hash;
 
 /// The files, by the paths that the programs used.
@@ -52,7 +52,7 @@ const FILES_MAX: usize = 50_000;
 
 impl HostFiles {
     /// Notes the use of a file. Its facts are unknown until [`HostFiles::now`].
-    pub(crate) fn note(&mut self, path: &Path, used: Use) {
+    pub(crate) fn record_use(&mut self, path: &Path, used: Use) {
         let Some(path) = path.to_str().filter(|_| self.0.len() < FILES_MAX) else { return };
         let seen = self.0.entry(path.to_owned()).or_default();
         match used {
@@ -64,7 +64,7 @@ impl HostFiles {
     }
 
     /// Reads the recorded facts about these files again, as they are now.
-    pub(crate) fn now(&self, cache: &Cache) -> HostFiles {
+    pub(crate) fn reread(&self, cache: &Cache) -> HostFiles {
         let files =
             self.0.iter().map(|(path, seen)| (path.clone(), seen.now(path.as_ref(), cache)));
         HostFiles(files.collect())
@@ -86,8 +86,8 @@ impl HostFiles {
     }
 
     /// The changes since the world ran, one sentence each.
-    pub fn changes(&self) -> Vec<String> {
-        let now = self.now(&Cache::open());
+    pub fn describe_changes(&self) -> Vec<String> {
+        let now = self.reread(&Cache::open());
         let pairs =
             self.0.iter().zip(now.0.values()).filter(|((_, before), now)| before.differs_from(now));
         let sentences = pairs.map(|((path, before), now)| match (before.mode, now.mode) {
@@ -113,7 +113,7 @@ impl Seen {
     fn now(&self, path: &Path, cache: &Cache) -> Seen {
         let Ok(metadata) = fs::metadata(path) else { return Seen::default() };
         let content = || match () {
-            () if metadata.is_file() => content(path, cache),
+            () if metadata.is_file() => content_hash(path, cache),
             () if metadata.is_dir() => listing(path),
             // Reading a pipe or a device could wait.
             () => String::new(),
@@ -151,19 +151,19 @@ mod tests {
             ("removed", Use::Status),
         ] {
             fs::write(path(name), "1").unwrap();
-            files.note(&path(name), used);
+            files.record_use(&path(name), used);
         }
-        files.note(&path("missing"), Use::Content);
-        files.note(folder.path(), Use::Content);
-        let files = files.now(&Cache::open());
-        assert_eq!(files.changes(), [""; 0]);
+        files.record_use(&path("missing"), Use::Content);
+        files.record_use(folder.path(), Use::Content);
+        let files = files.reread(&Cache::open());
+        assert_eq!(files.describe_changes(), [""; 0]);
         for name in ["dated", "examined", "read", "missing"] {
             fs::write(path(name), "2").unwrap();
             fs::File::open(path(name)).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
         }
         fs::remove_file(path("removed")).unwrap();
         assert_eq!(
-            files.changes().join("\n").replace(folder.path().to_str().unwrap(), "here"),
+            files.describe_changes().join("\n").replace(folder.path().to_str().unwrap(), "here"),
             "here has changed\nhere/dated has another modification time\nhere/missing is new\n\
              here/read has changed\nhere/removed is gone"
         );

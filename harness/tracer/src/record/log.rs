@@ -142,7 +142,7 @@ fn mix_last(hash: u64, bytes: &[u8]) -> u64 {
 }
 
 /// The lower half of a hash.
-pub(crate) fn short(hash: u64) -> u32 {
+pub(crate) fn short_hash(hash: u64) -> u32 {
     (hash ^ hash >> 32) as u32
 }
 

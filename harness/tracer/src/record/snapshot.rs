@@ -14,7 +14,7 @@ use object::{LittleEndian, ReadCache};
 use serde::{Deserialize, Serialize};
 
 use super::cache::Cache;
-use super::fingerprint::{Fingerprint, content};
+use super::fingerprint::{Fingerprint, content_hash};
 use super::host_files::HostFiles;
 
 /// Maximum number of symbolic links in a path that the kernel follows.
@@ -205,7 +205,7 @@ impl Snapshot {
         }
         let file = self.file(&real)?;
         if is_read && file.content.is_none() {
-            file.content = Some(content(&real, cache));
+            file.content = Some(content_hash(&real, cache));
             // The kernel opens an interpreter without a system call.
             if file.mode & 0o111 != 0
                 && let Some(interpreter) = interpreter(&real).filter(|it| it.is_absolute())

@@ -118,7 +118,7 @@ impl World {
     /// The time that the process of a thread has computed outside of the kernel, in hundredths of a
     /// second.
     fn user_time(&self, thread: Tracee) -> Option<u64> {
-        let stat = self.enclosure.about(thread.0, "stat").ok()?;
+        let stat = self.enclosure.read_proc_file(thread.0, "stat").ok()?;
         String::from_utf8_lossy(&stat).rsplit_once(')')?.1.split_whitespace().nth(11)?.parse().ok()
     }
 }

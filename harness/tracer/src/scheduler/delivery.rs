@@ -12,14 +12,19 @@ use crate::tracer::tables::{Id, Next, Thread, Wait};
 use crate::tracer::world::{Action, Trouble, World};
 
 /// Signals that would stop a process. Nodes are paused by the world instead.
-const STOPPING: u64 = bit(SIGSTOP) | bit(SIGTSTP) | bit(SIGTTIN) | bit(SIGTTOU);
+const STOPPING: u64 =
+    signal_bit(SIGSTOP) | signal_bit(SIGTSTP) | signal_bit(SIGTTIN) | signal_bit(SIGTTOU);
 /// Signals without an effect, unless a program has a handler.
-const HARMLESS: u64 = STOPPING | bit(SIGCHLD) | bit(SIGCONT) | bit(SIGURG) | bit(SIGWINCH);
+const HARMLESS: u64 = STOPPING
+    | signal_bit(SIGCHLD)
+    | signal_bit(SIGCONT)
+    | signal_bit(SIGURG)
+    | signal_bit(SIGWINCH);
 /// The result with which the kernel restarts a call after a handler with `SA_RESTART`.
 const ERESTARTSYS: i64 = 512;
 
 /// The bit of a signal in a signal set.
-pub(crate) const fn bit(signal: i32) -> u64 {
+pub(crate) const fn signal_bit(signal: i32) -> u64 {
     1_u64.wrapping_shl((signal - 1).cast_unsigned())
 }
 
@@ -54,7 +59,7 @@ impl World {
 
     /// The signals to which the process of a thread does not react.
     fn ignored_signals(&self, thread: &Thread) -> u64 {
-        let status = self.enclosure.about(thread.tracee.0, "status").unwrap_or_default();
+        let status = self.enclosure.read_proc_file(thread.tracee.0, "status").unwrap_or_default();
         let status = String::from_utf8_lossy(&status);
         let set = |name: &str| {
             let digits = status.lines().find_map(|line| line.strip_prefix(name));
@@ -90,7 +95,7 @@ impl World {
         for id in process.threads.clone() {
             let Some(thread) = self.threads.get_mut(&id) else { continue };
             thread.may_have_signal = true;
-            if thread.wait().is_some_and(|wait| !wait.is_interruptible()) {
+            if thread.current_wait().is_some_and(|wait| !wait.is_interruptible()) {
                 continue;
             }
             let tracee = thread.tracee;
@@ -152,7 +157,7 @@ impl World {
     }
 
     /// Handles a signal that a thread is about to receive.
-    pub(crate) fn signalled(&mut self, id: Id, signal: i32) -> Result<(), WorldError> {
+    pub(crate) fn handle_signal(&mut self, id: Id, signal: i32) -> Result<(), WorldError> {
         let Some(thread) = self.threads.get_mut(&id) else { return Ok(()) };
         let node = thread.node;
         if std::mem::take(&mut thread.restarts) {
@@ -171,14 +176,14 @@ impl World {
                     return Ok(());
                 }
                 Emulated::Throw => {
-                    self.clock.pass(crate::ptrace::throws::COST);
+                    self.clock.advance(crate::ptrace::throws::COST);
                     return Ok(());
                 }
                 Emulated::Random => return Ok(()),
             }
         }
         self.record_event(node, &format!("thread {id} gets signal {signal}"))?;
-        if bit(signal) & HARMLESS == 0 {
+        if signal_bit(signal) & HARMLESS == 0 {
             let program = self.program_of(id);
             let process = self.threads.get(&id).map(|thread| thread.process);
             if let Some(process) = process.and_then(|process| self.processes.get_mut(&process)) {
@@ -186,7 +191,8 @@ impl World {
             }
         }
         let Some(thread) = self.threads.get(&id) else { return Ok(()) };
-        let stops = bit(signal) & STOPPING != 0 && bit(signal) & self.ignored_signals(thread) != 0;
+        let stops = signal_bit(signal) & STOPPING != 0
+            && signal_bit(signal) & self.ignored_signals(thread) != 0;
         if stops {
             self.note_refusal(id, "being stopped by a signal");
         } else if let Some(thread) = self.threads.get_mut(&id) {

@@ -12,14 +12,14 @@ use crate::tracer::world::World;
 
 impl World {
     /// Whether a thread sleeps in the kernel until something wakes it.
-    pub(crate) fn sleeps(&self, thread: Tracee) -> bool {
+    pub(crate) fn is_sleeping(&self, thread: Tracee) -> bool {
         let has_state_s = || {
-            let stat = self.enclosure.about(thread.0, "stat").unwrap_or_default();
+            let stat = self.enclosure.read_proc_file(thread.0, "stat").unwrap_or_default();
             stat.rsplit(|byte| *byte == b')').next().is_some_and(|rest| rest.starts_with(b" S"))
         };
         // A thread has this state also while it checks once more whether it has to sleep.
         let has_left_processor = || {
-            let call = self.enclosure.about(thread.0, "syscall").unwrap_or_default();
+            let call = self.enclosure.read_proc_file(thread.0, "syscall").unwrap_or_default();
             !call.starts_with(b"running")
         };
         has_state_s() && has_left_processor() && has_state_s()
@@ -29,10 +29,10 @@ impl World {
     pub(crate) fn wait_for_stop_or_sleep(&mut self, thread: Tracee) -> Result<Stop, NoStop> {
         let mut began = None;
         loop {
-            if let Some(stop) = self.waiter.look(thread, &mut began)? {
+            if let Some(stop) = self.waiter.poll_stop(thread, &mut began)? {
                 return Ok(stop);
             }
-            if self.sleeps(thread) {
+            if self.is_sleeping(thread) {
                 return Ok(Stop::Sleeps);
             }
         }
@@ -44,7 +44,7 @@ impl World {
             let Some(tracee) = self.threads.get(&id).map(|thread| thread.tracee) else { continue };
             let stop = self.wait_for_stop_or_sleep(tracee).map_err(|why| self.no_stop(id, why))?;
             if stop != Stop::Sleeps {
-                self.waiter.keep(tracee, stop);
+                self.waiter.buffer_stop(tracee, stop);
                 self.threads.set_state(id, State::Ready(Next::Woken));
             }
         }

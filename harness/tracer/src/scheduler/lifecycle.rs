@@ -33,7 +33,7 @@ impl World {
             }
             _ => [0; 3],
         };
-        let made = thread.tracee.made().map_err(WorldError::Trace)?;
+        let made = thread.tracee.new_thread().map_err(WorldError::Trace)?;
         self.waiter.wait(made).map_err(|why| self.no_stop(parent, why))?;
         let old = thread.process;
         let has = |flag: i32| flags & flag as u64 != 0;
@@ -131,7 +131,10 @@ impl World {
         process.threads.remove(&id);
         let left: Vec<Id> = process.threads.iter().copied().collect();
         let is_waiting = |id: &Id| {
-            matches!(self.threads.get(id).and_then(|thread| thread.wait()), Some(Wait::Left))
+            matches!(
+                self.threads.get(id).and_then(|thread| thread.current_wait()),
+                Some(Wait::Left)
+            )
         };
         if thread.number == libc::SYS_exit && !left.iter().all(is_waiting) {
             if thread.clears != 0 {

@@ -62,7 +62,8 @@ impl World {
         let thread = self.threads.get(&id)?;
         let has_no_input = || {
             let process = self.processes.get(&thread.process);
-            let file = process.and_then(|process| process.copy(thread.call.rdi as i32).ok());
+            let file = process
+                .and_then(|process| process.duplicate_descriptor(thread.call.rdi as i32).ok());
             file.is_some_and(|file| !is_ready(&file, READABLE))
         };
         let is_poll = match thread.number {

@@ -36,7 +36,7 @@ struct TimeRange {
 }
 
 /// An independent random source for one purpose.
-pub(crate) fn random(seed: u64, purpose: &str) -> ChaCha8Rng {
+pub(crate) fn rng_for(seed: u64, purpose: &str) -> ChaCha8Rng {
     ChaCha8Rng::seed_from_u64(hash(seed, purpose.as_bytes()))
 }
 
@@ -86,7 +86,7 @@ pub(crate) struct Schedule {
 
 impl Schedule {
     pub(crate) fn new(seed: u64, processors: Option<u32>) -> Schedule {
-        let mut random = random(seed, "schedule");
+        let mut random = rng_for(seed, "schedule");
         Schedule {
             processors: processors.unwrap_or(one_of(&mut random, &PROCESSORS)).clamp(1, u64::BITS),
             longest_turn: one_of(&mut random, &TURNS),
@@ -98,7 +98,7 @@ impl Schedule {
 
     /// Draws all further choices from another seed. The rates of the world stay.
     pub(crate) fn reseed(&mut self, seed: u64) {
-        self.random = random(seed, "schedule");
+        self.random = rng_for(seed, "schedule");
     }
 
     /// The number of processors that programs see.
@@ -118,7 +118,7 @@ impl Schedule {
         })
     }
 
-    pub(crate) fn turn(&mut self, node: u16, now: u64) -> Turn {
+    pub(crate) fn draw_turn(&mut self, node: u16, now: u64) -> Turn {
         if node == 0 {
             return Turn::new(FIRST_PROGRAM_TURN, false);
         }
@@ -128,7 +128,7 @@ impl Schedule {
     }
 
     /// Begins the stall that is due. Returns the time of its end.
-    pub(crate) fn stall(&mut self, node: u16, now: u64) -> u64 {
+    pub(crate) fn begin_stall(&mut self, node: u16, now: u64) -> u64 {
         let next = spread(&mut self.random, STALL);
         let gap = self.random.random_range(0..2 * self.stall_gap * next);
         let stall = &mut self.node(node).stall;
@@ -166,10 +166,10 @@ mod tests {
             let mut now = 0;
             let mut stalled = 0;
             while now < 100_000_000_000 {
-                if schedule.turn(1, now).ends_in_stall {
-                    stalled += schedule.stall(1, now) - now;
+                if schedule.draw_turn(1, now).ends_in_stall {
+                    stalled += schedule.begin_stall(1, now) - now;
                 }
-                assert!(!schedule.turn(0, now).ends_in_stall);
+                assert!(!schedule.draw_turn(0, now).ends_in_stall);
                 now += 1_000_000;
             }
             assert!((now / 100..now / 8).contains(&stalled), "{stalled} of {now}");

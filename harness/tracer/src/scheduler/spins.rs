@@ -25,7 +25,7 @@ impl World {
             WorldError::Spins { thread, .. } if !self.is_blocked(thread) => {
                 Runner { node: self.threads.get(&thread)?.node, thread }
             }
-            WorldError::Trace(_) if check_abort().is_err() => shares.dominant(real_time())?,
+            WorldError::Trace(_) if check_abort().is_err() => shares.dominant_thread(real_time())?,
             _ => return None,
         };
         if node == 0 {
@@ -35,7 +35,7 @@ impl World {
             if self.threads.contains_key(&thread) { thread } else { self.main_thread(node)? };
         // Only the node's own clock has the time that passed in an unfinished turn.
         let known = self.clock.now;
-        self.clock.take(node);
+        self.clock.read_back_time(node);
         self.clock.now = self.clock.now.max(known);
         Some(Spin { node, program: self.program_of(thread) })
     }
@@ -47,7 +47,7 @@ impl World {
     /// Whether a thread sleeps in the kernel, whether or not a signal could wake it.
     fn is_blocked(&self, id: Id) -> bool {
         let Some(thread) = self.threads.get(&id) else { return false };
-        let stat = self.enclosure.about(thread.tracee.0, "stat").unwrap_or_default();
+        let stat = self.enclosure.read_proc_file(thread.tracee.0, "stat").unwrap_or_default();
         matches!(stat.rsplit(|byte| *byte == b')').next(), Some([b' ', b'S' | b'D', ..]))
     }
 }

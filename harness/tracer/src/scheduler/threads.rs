@@ -126,7 +126,7 @@ pub(crate) enum Wait {
 
 impl Wait {
     /// The way in which a thread continues after this wait.
-    pub(crate) fn then(&self) -> Next {
+    pub(crate) fn continuation(&self) -> Next {
         match self {
             Wait::Busy => Next::BusyWait,
             Wait::Delayed(result) => Next::Answer(*result),
@@ -171,7 +171,7 @@ impl Thread {
     }
 
     /// The event that it waits for; none if it is ready.
-    pub(crate) fn wait(&self) -> Option<&Wait> {
+    pub(crate) fn current_wait(&self) -> Option<&Wait> {
         match &self.state {
             State::Waiting(wait, _) => Some(wait),
             State::Ready(_) => None,
@@ -314,7 +314,7 @@ impl Threads {
 
     /// Ends the wait of a thread.
     pub(crate) fn wake(&mut self, id: Id) {
-        if let Some(next) = self.get(&id).and_then(Thread::wait).map(Wait::then) {
+        if let Some(next) = self.get(&id).and_then(Thread::current_wait).map(Wait::continuation) {
             self.set_state(id, State::Ready(next));
         }
     }
@@ -351,7 +351,7 @@ impl Threads {
 
     /// The threads that wait for a child, a connection, a disk or the kernel, and whose wait satisfies `fits`.
     pub(crate) fn waiting(&self, fits: impl Fn(&Wait) -> bool) -> Vec<Id> {
-        let has_it = |id: &Id| self.get(id).and_then(Thread::wait).is_some_and(&fits);
+        let has_it = |id: &Id| self.get(id).and_then(Thread::current_wait).is_some_and(&fits);
         self.others.iter().copied().filter(has_it).collect()
     }
 

@@ -63,7 +63,7 @@ impl TimeShares {
     }
 
     /// The busiest thread of the node that dominates the window before `now`, if one does.
-    pub(crate) fn dominant(&self, now: Duration) -> Option<Runner> {
+    pub(crate) fn dominant_thread(&self, now: Duration) -> Option<Runner> {
         let oldest = window_start(now);
         let length = now.checked_sub(oldest.max(self.began)).filter(|length| *length >= WINDOW)?;
         let mut of_nodes: BTreeMap<u16, Duration> = BTreeMap::new();
@@ -109,7 +109,7 @@ mod tests {
 
     fn dominant(turns: &[(Option<Runner>, u64)]) -> Option<Runner> {
         let shares = after(turns);
-        shares.dominant(shares.charged_until)
+        shares.dominant_thread(shares.charged_until)
     }
 
     #[test]
@@ -143,7 +143,7 @@ mod tests {
     fn time_that_no_thread_took_counts_against_all() {
         assert_eq!(dominant(&[(ONE, 10_000), (None, 1_000)]), None);
         let shares = after(&[(ONE, 10_000)]);
-        assert_eq!(shares.dominant(shares.charged_until + Duration::from_secs(1)), None);
+        assert_eq!(shares.dominant_thread(shares.charged_until + Duration::from_secs(1)), None);
     }
 
     #[test]

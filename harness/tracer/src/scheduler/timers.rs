@@ -50,7 +50,7 @@ impl Timer {
     }
 
     /// The time between two expirations, and until the next one; 0 for none.
-    pub(crate) fn setting(&self, now: u64) -> [u64; 2] {
+    pub(crate) fn interval_and_remaining(&self, now: u64) -> [u64; 2] {
         [self.every, self.due.map_or(0, |due| due.saturating_sub(now).max(1))]
     }
 
@@ -80,7 +80,7 @@ impl Timers {
         self.0.retain(|&(owner, name), _| owner != process || !fits(name));
     }
 
-    pub(crate) fn next(&self) -> Option<u64> {
+    pub(crate) fn next_due_time(&self) -> Option<u64> {
         self.0.values().filter_map(|timer| timer.due).min()
     }
 }
@@ -106,9 +106,10 @@ impl World {
                     Some(owner),
                 ) => {
                     let receiver = thread.unwrap_or(Tracee(owner.outside));
-                    let is_pending = receiver.pending(thread.is_none()).is_ok_and(|pending| {
-                        pending.iter().any(|info| info.timer() == Some(number))
-                    });
+                    let is_pending =
+                        receiver.pending_signal_infos(thread.is_none()).is_ok_and(|pending| {
+                            pending.iter().any(|info| info.timer() == Some(number))
+                        });
                     if is_pending {
                         timer.overruns += periods;
                         continue;

@@ -25,7 +25,7 @@ impl World {
     /// Gives a thread one turn. `next_event` is the time of the next scheduled event.
     pub(crate) fn run_thread(&mut self, id: Id, next_event: u64) -> Result<(), WorldError> {
         let Some(node) = self.threads.get(&id).map(|thread| thread.node) else { return Ok(()) };
-        let mut turn = self.schedule.turn(node, self.clock.now);
+        let mut turn = self.schedule.draw_turn(node, self.clock.now);
         turn.free_polls = self.free_polls(id);
         let calls = turn.calls;
         if let Some(thread) = self.threads.get_mut(&id) {
@@ -46,7 +46,7 @@ impl World {
             let thread = self
                 .threads
                 .get(&id)
-                .filter(|thread| !self.triggered_faults.holds(thread.node, id));
+                .filter(|thread| !self.triggered_faults.is_blocking_thread(thread.node, id));
             let state = thread.map(|thread| thread.state());
             let Some(&State::Ready(next)) = state else { return Ok(()) };
             self.threads.set_state(id, State::Ready(Next::Run));
@@ -60,7 +60,7 @@ impl World {
             let (stop, awaited) = self.resume(id, next, limit, turn)?;
             self.notice_wakes_in_kernel()?;
             if let Some(function) = awaited {
-                self.reached(id, function)?;
+                self.handle_function_reached(id, function)?;
                 continue;
             }
             match stop {
@@ -72,7 +72,7 @@ impl World {
                 }
                 Stop::CallEnd => self.call_ended(id)?,
                 Stop::Made { waits } => self.thread_made(id, waits)?,
-                Stop::Signal(signal) => self.signalled(id, signal)?,
+                Stop::Signal(signal) => self.handle_signal(id, signal)?,
                 Stop::BusyWait => {
                     let until = self.clock.now + BUSY_WAIT_PAUSE;
                     self.threads.set_state(id, State::Waiting(Wait::Busy, until));
@@ -107,10 +107,10 @@ impl World {
                 registers.orig_rax = u64::MAX;
                 registers.rax = result.cast_unsigned();
                 tracee.set_registers(&registers).map_err(WorldError::Trace)?;
-                self.record(id, result)?;
+                self.log_call(id, result)?;
             }
             Next::Perform => thread.in_call = true,
-            Next::Leave => self.record(id, 0)?,
+            Next::Leave => self.log_call(id, 0)?,
             Next::Woken => {
                 let stop = self.waiter.wait(tracee).map_err(|why| self.no_stop(id, why))?;
                 return Ok((stop, None));
@@ -122,8 +122,9 @@ impl World {
         let process = thread.process;
         let node = thread.node;
         let until = if thread.in_call { Until::CallEnd } else { Until::Event };
-        let direct_calls = if node > 0 && self.heeds(Kind::is_of_socket) { 0 } else { turn.calls };
-        self.clock.show(node, limit);
+        let direct_calls =
+            if node > 0 && self.needs_events(Kind::is_of_socket) { 0 } else { turn.calls };
+        self.clock.publish_time(node, limit);
         self.begin_direct(process, Budget { calls: direct_calls, free_polls: turn.free_polls });
         self.threads.note_run(node);
         let stop = if next == Next::BusyWait {
@@ -138,7 +139,7 @@ impl World {
         let mut stop = stop.map_err(|why| self.no_stop(id, why))?;
         let mut awaited = None;
         while stop == Stop::Signal(libc::SIGTRAP) && awaited.is_none() {
-            match self.trapped(id).map_err(WorldError::Trace)? {
+            match self.handle_trap(id).map_err(WorldError::Trace)? {
                 Trap::Foreign => break,
                 Trap::Awaited(function) => awaited = Some(function),
                 Trap::Passed => {
@@ -147,7 +148,7 @@ impl World {
                 }
             }
         }
-        self.clock.take(node);
+        self.clock.read_back_time(node);
         let left = self.end_direct(id, process, node);
         turn.calls -= direct_calls.saturating_sub(left.calls);
         turn.free_polls = turn.free_polls.min(left.free_polls);
@@ -162,7 +163,7 @@ impl World {
         };
         let program = self.program_of(id);
         let seconds = time.as_secs();
-        match self.threads.get(&id).filter(|thread| self.sleeps(thread.tracee)) {
+        match self.threads.get(&id).filter(|thread| self.is_sleeping(thread.tracee)) {
             None => WorldError::Spins { program, thread: id, seconds },
             Some(thread) => WorldError::Tracer(format!(
                 "{program} (thread {id}) has waited in {} for {seconds} s\n\
@@ -179,7 +180,7 @@ impl World {
         if self.take_free_poll(&registers, turn) {
             return Ok(false);
         }
-        self.clock.pass(CALL_COST);
+        self.clock.advance(CALL_COST);
         let thread = self.threads.get_mut(&id).ok_or(WorldError::Lost)?;
         thread.begin_call(registers);
         let node = thread.node;
@@ -195,7 +196,7 @@ impl World {
             return self.look_at_call(id);
         }
         let state = if turn.ends_in_stall {
-            State::Waiting(Wait::Stall, self.schedule.stall(node, self.clock.now))
+            State::Waiting(Wait::Stall, self.schedule.begin_stall(node, self.clock.now))
         } else {
             State::Ready(Next::Again)
         };
@@ -241,7 +242,7 @@ impl World {
             Ok(()) | Err(Trouble::Errno(_)) => {}
             Err(Trouble::World(error)) => return Err(error),
         }
-        self.record(id, result)?;
+        self.log_call(id, result)?;
         let state = self.threads.get(&id).map(|thread| thread.state());
         // Otherwise the call is repeated.
         if matches!(state, Some(State::Ready(Next::Run))) {

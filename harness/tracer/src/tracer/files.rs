@@ -114,14 +114,14 @@ impl Files {
     }
 
     /// A file that the world has made or changed.
-    pub(crate) fn changed(&self, key: Key) -> Option<&Known> {
+    pub(crate) fn changed_file(&self, key: Key) -> Option<&Known> {
         self.known.get(&key).filter(|known| known.is_changed)
     }
 
     /// Notes a new file. The kernel may have given it the number of a removed one.
     pub(crate) fn create(&mut self, key: Key, now: Time) {
         self.known.remove(&key);
-        *self.change(key, now) = Times::all(now);
+        *self.record_status_change(key, now) = Times::all(now);
     }
 
     /// Forgets the files of a file system that is gone. Whether the next one reuses its device number depends on other
@@ -131,12 +131,12 @@ impl Files {
     }
 
     /// Notes a change of the content.
-    pub(crate) fn modify(&mut self, key: Key, now: Time) {
-        self.change(key, now).modified = now;
+    pub(crate) fn record_content_change(&mut self, key: Key, now: Time) {
+        self.record_status_change(key, now).modified = now;
     }
 
     /// Notes a change of the status.
-    pub(crate) fn change(&mut self, key: Key, now: Time) -> &mut Times {
+    pub(crate) fn record_status_change(&mut self, key: Key, now: Time) -> &mut Times {
         let known = self.get(key);
         known.is_changed = true;
         known.times.changed = now;

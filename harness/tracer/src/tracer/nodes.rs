@@ -21,7 +21,7 @@ const PROBES_MAX: u32 = 10_000;
 
 impl World {
     /// Handles a request, which a program sends through the tracer's reserved system call.
-    pub(crate) fn order(&mut self, id: Id) -> Result<Action, Trouble> {
+    pub(crate) fn handle_request(&mut self, id: Id) -> Result<Action, Trouble> {
         let thread = self.threads.get(&id).ok_or(Trouble::Errno(libc::ESRCH))?;
         let tracee = thread.tracee;
         let call = thread.call;
@@ -52,8 +52,8 @@ impl World {
             return Err(Trouble::Errno(libc::ENOSPC));
         }
         tracee.write(call.rdx, &answer)?;
-        self.saw(id, &request);
-        self.saw(id, &answer);
+        self.record_call_data(id, &request);
+        self.record_call_data(id, &answer);
         Ok(Action::Go(Next::Answer(answer.len() as i64)))
     }
 
@@ -116,7 +116,7 @@ impl World {
             }
             Request::Disk(node, request) => {
                 let heals = matches!(request, DiskRequest::SetConditions(..));
-                let answer = self.disks.answer(node, request, now)?;
+                let answer = self.disks.handle_request(node, request, now)?;
                 if heals {
                     self.threads.wake_where(|wait| matches!(wait, Wait::Disk(of) if *of == node));
                     self.end_requests()?;
@@ -141,7 +141,7 @@ impl World {
                 Ok(Value::Null)
             }
             Request::ShapePackets(conditions) => {
-                self.network.shape(now, conditions);
+                self.network.set_link_conditions(now, conditions);
                 Ok(Value::Null)
             }
             Request::Measure { link, packets, size, spacing } => {

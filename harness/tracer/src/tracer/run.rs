@@ -48,7 +48,7 @@ pub fn trace_world(options: WorldOptions, setup: Setup) -> Result<(Outcome, Node
     check_personality()?;
     let (answer, answers) = pipe2(OFlag::O_CLOEXEC).map_err(failed("make a pipe"))?;
     let (requests, request) = pipe2(OFlag::O_CLOEXEC).map_err(failed("make a pipe"))?;
-    let before = signals::listen();
+    let before = signals::install_handlers();
     // SAFETY: this process has one thread.
     match unsafe { fork() }.map_err(failed("fork the tracer"))? {
         ForkResult::Child => {
@@ -61,7 +61,7 @@ pub fn trace_world(options: WorldOptions, setup: Setup) -> Result<(Outcome, Node
             drop((answers, requests));
             let mut data = NodeData { tracer: Some(child), request: request.into() };
             let text = read(answer.into(), child);
-            signals::restore(before);
+            signals::restore_handlers(before);
             let text =
                 text.map_err(|source| WorldError::Start { what: "read from the tracer", source })?;
             let ended: Result<Outcome, Failure> = serde_json::from_slice(&text).map_err(|_| {
@@ -125,8 +125,8 @@ fn with_fingerprint(mut outcome: Outcome, places: &FixedPlaces) -> Outcome {
     outcome.files.move_files(outside);
     // An image has a digest of its own.
     let code = outcome.ended.fingerprint.code.keys().filter(|path| !path.starts_with(IMAGES));
-    outcome.ended.fingerprint = Fingerprint::now(code, &cache);
-    outcome.files = outcome.files.now(&cache);
+    outcome.ended.fingerprint = Fingerprint::capture(code, &cache);
+    outcome.files = outcome.files.reread(&cache);
     outcome
 }
 

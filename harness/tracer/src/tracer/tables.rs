@@ -94,7 +94,7 @@ impl Process {
     }
 
     /// Copies a descriptor of the process.
-    pub(crate) fn copy(&self, descriptor: i32) -> io::Result<OwnedFd> {
+    pub(crate) fn duplicate_descriptor(&self, descriptor: i32) -> io::Result<OwnedFd> {
         // SAFETY: passes numbers only.
         owned(unsafe {
             libc::syscall(libc::SYS_pidfd_getfd, self.handle.as_fd().as_raw_fd(), descriptor, 0)
@@ -106,7 +106,7 @@ impl Process {
         if let Some(kept) = self.kept.get(&descriptor) {
             return Ok(Rc::clone(kept));
         }
-        let copy = Rc::new(self.copy(descriptor)?);
+        let copy = Rc::new(self.duplicate_descriptor(descriptor)?);
         self.kept.insert(descriptor, Rc::clone(&copy));
         Ok(copy)
     }

@@ -39,8 +39,8 @@ use crate::ptrace::tracee::Tracee;
 use crate::ptrace::waiter::{Waiter, end_interrupts, interrupt_waits};
 use crate::record::cache::Cache;
 use crate::record::fingerprint::Fingerprint;
-use crate::record::log::{EVENT, Log, Record, hash, short};
-use crate::scheduler::schedule::{Schedule, random};
+use crate::record::log::{EVENT, Log, Record, hash, short_hash};
+use crate::scheduler::schedule::{Schedule, rng_for};
 use crate::scheduler::threads::Threads;
 use crate::scheduler::time_shares::TimeShares;
 use crate::scheduler::timers::Timers;
@@ -175,10 +175,10 @@ impl World {
         let enclosure = enclosure::enter(&options.folder, setup, schedule.processors() as usize)?;
         let fixed = setup.fixed_places.clone().unwrap_or_default();
         enclosure.enter_own_proc()?;
-        let network = Network::new(random(options.seed, "network"), capture);
+        let network = Network::new(rng_for(options.seed, "network"), capture);
         let relay = Relay::new(options.shows_output, &options.folder);
         let program = Program {
-            file: fixed.inside(&options.program),
+            file: fixed.simulated_path(&options.program),
             arguments: options.arguments.clone(),
             environment: options.environment.clone(),
             folder: places::RUN.into(),
@@ -192,7 +192,7 @@ impl World {
             disks: Disks::default(),
             file_calls: FileCalls::default(),
             triggered_faults: TriggeredFaults::new(&setup.strikes, setup.holds_strikes)
-                .among(&setup.groups),
+                .with_node_groups(&setup.groups),
             observing: Observing::new(setup.observe.clone()),
             meters: Meters::default(),
             breakpoints: Breakpoints::default(),
@@ -232,14 +232,14 @@ impl World {
         let status = self.run_to_end(branch);
         let spin = status.as_ref().err().and_then(|error| self.spin_behind(error));
         let status = self.finish(status, spin.is_some())?;
-        let observed = self.observed()?;
+        let observed = self.finish_observing()?;
         let ended = Ended {
             status,
             virtual_time: Duration::from_nanos(self.clock.now),
             real_time: real_time() - began,
             calls: self.log.records,
             hash: self.log.hash,
-            fingerprint: Fingerprint::naming(std::mem::take(&mut self.code)),
+            fingerprint: Fingerprint::from_file_names(std::mem::take(&mut self.code)),
         };
         let read_only = self.files.read_only.iter().map(|place| place.display().to_string());
         Ok(Outcome {
@@ -311,8 +311,11 @@ impl World {
                 Some(id) => self.run_thread(id, next_event.unwrap_or(u64::MAX))?,
                 None => {
                     let branches_at = branch.map_or(u64::MAX, |branch| branch.at - WALL_START);
-                    let halts_at =
-                        self.halting.as_ref().and_then(PendingHalt::begins).unwrap_or(u64::MAX);
+                    let halts_at = self
+                        .halting
+                        .as_ref()
+                        .and_then(PendingHalt::activation_time)
+                        .unwrap_or(u64::MAX);
                     self.clock.now =
                         next_event.ok_or(WorldError::Deadlock)?.min(branches_at).min(halts_at);
                 }
@@ -323,9 +326,10 @@ impl World {
     /// Processes all events that are due, and wakes the threads that waited for them.
     fn catch_up(&mut self) -> Result<(), WorldError> {
         let is_due = |time: Option<u64>| time.is_some_and(|time| time <= self.clock.now);
-        let has_timer = is_due(self.timers.next());
+        let has_timer = is_due(self.timers.next_due_time());
         let has_aio = is_due(self.next_aio_event());
-        let has_changed = self.network.carry(self.clock.now).map_err(WorldError::Trace)?;
+        let has_changed =
+            self.network.collect_and_deliver(self.clock.now).map_err(WorldError::Trace)?;
         for node in self.network.take_nodes_with_errors() {
             // Only the tracer knows the error, so it must see the next call at that socket.
             for process in self.processes.values_mut().filter(|process| process.node == node) {
@@ -349,14 +353,16 @@ impl World {
 
     /// The time of the next scheduled event, which happens even if no thread runs.
     fn next_event(&self) -> Option<u64> {
-        let events = [self.network.next_event(), self.timers.next(), self.threads.next_deadline()];
+        let events =
+            [self.network.next_event(), self.timers.next_due_time(), self.threads.next_deadline()];
         let events = events.into_iter().chain([self.next_aio_event()]);
         events.flatten().min().map(|next| next.max(self.clock.now))
     }
 
     fn can_run(&self, id: Id) -> bool {
-        let thread = self.threads.get(&id).filter(|thread| thread.wait().is_none());
-        let thread = thread.filter(|thread| !self.triggered_faults.holds(thread.node, id));
+        let thread = self.threads.get(&id).filter(|thread| thread.current_wait().is_none());
+        let thread =
+            thread.filter(|thread| !self.triggered_faults.is_blocking_thread(thread.node, id));
         thread.and_then(|thread| self.nodes.get(&thread.node)).is_some_and(|node| !node.is_paused)
     }
 
@@ -372,7 +378,7 @@ impl World {
     }
 
     /// Adds the current call of a thread to the log.
-    pub(crate) fn record(&mut self, id: Id, result: i64) -> Result<(), WorldError> {
+    pub(crate) fn log_call(&mut self, id: Id, result: i64) -> Result<(), WorldError> {
         resources::limits::check_files().map_err(|error| WorldError::Tracer(error.to_string()))?;
         self.check_thread_start(id, result)?;
         let path = self.end_on_file(id, result);
@@ -396,8 +402,8 @@ impl World {
         let record = Record {
             time: self.clock.now,
             result,
-            arguments: short(arguments),
-            data: short(thread.data),
+            arguments: short_hash(arguments),
+            data: short_hash(thread.data),
             call: u16::try_from(thread.number).unwrap_or(EVENT - 1),
             node: thread.node,
             thread: id,
@@ -407,13 +413,13 @@ impl World {
 
     /// Adds an event of the world to the log.
     pub(crate) fn record_event(&mut self, node: u16, text: &str) -> Result<(), WorldError> {
-        let data = short(hash(0, text.as_bytes()));
+        let data = short_hash(hash(0, text.as_bytes()));
         let record = Record { time: self.clock.now, data, call: EVENT, node, ..Record::default() };
         self.log.write(record).map_err(WorldError::Log)
     }
 
     /// Notes data of the current call for the log.
-    pub(crate) fn saw(&mut self, id: Id, data: &[u8]) {
+    pub(crate) fn record_call_data(&mut self, id: Id, data: &[u8]) {
         if let Some(thread) = self.threads.get_mut(&id) {
             thread.data = hash(thread.data, data);
         }
@@ -431,7 +437,7 @@ impl World {
         let process = self.add_process(node, tracee)?;
         self.add_thread(tracee, process);
         let seed = self.options.seed;
-        let random = || random(seed, &format!("node {node}"));
+        let random = || rng_for(seed, &format!("node {node}"));
         let node = self.nodes.entry(node).or_insert_with(|| Node {
             main: None,
             status: None,
@@ -483,9 +489,9 @@ impl World {
     /// Draws all further choices from another seed.
     fn reseed(&mut self, seed: u64) {
         self.schedule.reseed(seed);
-        self.network.links.random = random(seed, "network");
+        self.network.links.random = rng_for(seed, "network");
         for (number, node) in &mut self.nodes {
-            node.random = random(seed, &format!("branch of node {number}"));
+            node.random = rng_for(seed, &format!("branch of node {number}"));
         }
     }
 

@@ -112,7 +112,7 @@ fn leftovers_change_nothing(folder: &Path) {
     fs::hard_link(folder.join("host/file"), folder.join("host/link")).unwrap();
     shell(folder, "again", script);
     assert_eq!(difference(folder, "first", "again"), None);
-    assert_eq!(first.files.changes(), [""; 0]);
+    assert_eq!(first.files.describe_changes(), [""; 0]);
 }
 
 fn a_changed_file_is_named(folder: &Path) {
@@ -124,7 +124,7 @@ fn a_changed_file_is_named(folder: &Path) {
     {
         write(folder, file, "2\n");
         let path = folder.join("host").join(file).display().to_string();
-        assert_eq!(first.files.changes()[0], format!("{path} {change}"));
+        assert_eq!(first.files.describe_changes()[0], format!("{path} {change}"));
         shell(folder, file, script);
         let sentence = difference(folder, "first", file).unwrap();
         assert!(

@@ -9,7 +9,7 @@ use crate::membership::Configuration;
 
 impl RaftEngine {
     /// May this message reach raft-rs?
-    pub(super) fn admits(&mut self, message: &mut Message) -> bool {
+    pub(super) fn admit_message(&mut self, message: &mut Message) -> bool {
         if self.repair.held_commit.is_some() {
             // There is no state to which entries could be applied.
             message.commit = 0;

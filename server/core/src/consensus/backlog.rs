@@ -44,7 +44,7 @@ impl Backlog {
     }
 
     /// Whether the backlog waits for the page that begins with this entry.
-    pub(super) fn awaits(&self, first: u64) -> bool {
+    pub(super) fn is_waiting_for(&self, first: u64) -> bool {
         matches!(self.page, NextPage::Requested) && first == self.indices.start
     }
 

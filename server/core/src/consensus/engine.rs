@@ -83,9 +83,9 @@ impl Engine {
     }
 
     /// Handles a peer's message. An invalid one is dropped, as the network might drop it.
-    pub fn message(&mut self, message: Message) {
+    pub fn handle_message(&mut self, message: Message) {
         match self {
-            Engine::Raft(raft) => raft.message(message),
+            Engine::Raft(raft) => raft.handle_message(message),
             // This engine has no peers.
             Engine::Solo(_) => {}
         }
@@ -147,19 +147,19 @@ impl Engine {
 
     /// Records that all batches up to `number` are durable. The results come with
     /// [`Self::take_ready`].
-    pub fn persisted(&mut self, number: PersistNumber) {
-        either!(self, it => it.persisted(number));
+    pub fn on_persisted(&mut self, number: PersistNumber) {
+        either!(self, it => it.on_persisted(number));
     }
 
     /// Records that the state machine has applied all entries up to `index`.
-    pub fn applied(&mut self, index: LogIndex) {
-        either!(self, it => it.applied(index));
+    pub fn on_applied(&mut self, index: LogIndex) {
+        either!(self, it => it.on_applied(index));
     }
 
     /// Notes that the state machine has installed the snapshot that was handed out last.
-    pub fn installed(&mut self) {
+    pub fn on_snapshot_installed(&mut self) {
         match self {
-            Engine::Raft(raft) => raft.installed(),
+            Engine::Raft(raft) => raft.on_snapshot_installed(),
             Engine::Solo(_) => {}
         }
     }
@@ -173,9 +173,9 @@ impl Engine {
     }
 
     /// Notes that messages to this peer are being lost.
-    pub fn unreachable(&mut self, peer: NodeId) {
+    pub fn on_unreachable(&mut self, peer: NodeId) {
         match self {
-            Engine::Raft(raft) => raft.unreachable(peer),
+            Engine::Raft(raft) => raft.on_unreachable(peer),
             Engine::Solo(_) => {}
         }
     }
@@ -288,15 +288,15 @@ impl Engine {
     }
 
     /// The commit index.
-    pub fn committed(&self) -> LogIndex {
-        either!(self, it => it.committed())
+    pub fn commit_index(&self) -> LogIndex {
+        either!(self, it => it.commit_index())
     }
 
     /// The last durable entry.
     pub(crate) fn persisted_index(&self) -> LogIndex {
         match self {
             Engine::Raft(raft) => raft.persisted_index(),
-            Engine::Solo(solo) => solo.committed(),
+            Engine::Solo(solo) => solo.commit_index(),
         }
     }
 
@@ -320,7 +320,7 @@ impl Engine {
         match self {
             Engine::Raft(raft) => raft.progress(member),
             Engine::Solo(solo) => (member == solo.id())
-                .then(|| PeerProgress { matched: solo.committed(), snapshot: None }),
+                .then(|| PeerProgress { matched: solo.commit_index(), snapshot: None }),
         }
     }
 
@@ -333,7 +333,7 @@ impl Engine {
     }
 
     /// The position up to which the log was compacted.
-    pub fn base(&self) -> LogPosition {
+    pub fn log_base(&self) -> LogPosition {
         self.log().base()
     }
 

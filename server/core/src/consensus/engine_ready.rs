@@ -34,7 +34,8 @@ pub struct EngineReady {
 impl RaftEngine {
     /// Returns the output since the last call.
     pub(crate) fn take_ready(&mut self) -> EngineReady {
-        let mut out = EngineReady { persist: self.persistence.take(), ..EngineReady::default() };
+        let mut out =
+            EngineReady { persist: self.persistence.take_writable(), ..EngineReady::default() };
         // A snapshot that raft-rs has taken replaces the backlog, and its configurations.
         if self.node.raft.snap().is_none() {
             let backlog = self.node.mut_store().take_backlog();
@@ -60,7 +61,9 @@ impl RaftEngine {
             let mut hard_state = ready.hs().cloned();
             let install = (!ready.snapshot().is_empty()).then(|| install_of(ready.snapshot()));
             let is_deferred = committed.first().is_some_and(|first| {
-                self.node.mut_store().defer(first.index..first.index + committed.len() as u64)
+                self.node
+                    .mut_store()
+                    .defer_to_backlog(first.index..first.index + committed.len() as u64)
             });
             let installed = install.as_ref().map(|install| install.position);
             let cut = installed.map(|at| self.cut_log(at, &mut entries)).unwrap_or_default();
@@ -82,8 +85,8 @@ impl RaftEngine {
             if has_writes {
                 if let Some(install) = install {
                     self.configuration = install.configuration.clone();
-                    self.configured_at(install.position.index);
-                    out.persist.append(&mut self.persistence.hold());
+                    self.set_configuration_index(install.position.index);
+                    out.persist.append(&mut self.persistence.hold_batches());
                     out.install = Some(install);
                 }
                 hard_state = hard_state.map(|hard_state| self.repair.for_log(hard_state));
@@ -102,13 +105,13 @@ impl RaftEngine {
             if let Some(done) = self.persistence.push(pending) {
                 self.on_done(done);
             }
-            out.persist.append(&mut self.persistence.take());
+            out.persist.append(&mut self.persistence.take_writable());
             if !is_deferred {
                 out.committed.extend(committed.into_iter().map(|entry| self.hand_out(entry)));
             }
         }
         self.settle_repair();
-        out.persist.append(&mut self.persistence.take());
+        out.persist.append(&mut self.persistence.take_writable());
         self.store_members(&mut out.persist);
         self.after_call();
         self.send(&mut out);
@@ -157,13 +160,13 @@ impl RaftEngine {
             self.configuration = configuration;
             self.step_down_if_not_voter();
         }
-        self.configured_at(index);
+        self.set_configuration_index(index);
         let configuration = Some(self.configuration.clone());
         CommittedEntry { index, term, data: bytes::Bytes::new(), configuration }
     }
 
     /// Records the index as of which the configuration holds.
-    pub(super) fn configured_at(&mut self, index: LogIndex) {
+    pub(super) fn set_configuration_index(&mut self, index: LogIndex) {
         self.configuration_index = index;
         self.node.mut_store().set_learners(&self.configuration.learners, index);
         self.note_members();
@@ -196,7 +199,7 @@ impl RaftEngine {
     }
 
     /// The position up to which the log was compacted.
-    pub fn base(&self) -> LogPosition {
+    pub fn log_base(&self) -> LogPosition {
         self.node.store().base()
     }
 }

@@ -36,8 +36,8 @@ impl RaftEngine {
         let mut votes: Vec<_> = raft.prs().votes().iter().collect();
         votes.sort_unstable();
         votes.hash(hasher);
-        let (log, unstable) = (self.log().after(0), raft.raft_log.unstable_entries());
-        (self.base(), log.len(), unstable.len()).hash(hasher);
+        let (log, unstable) = (self.log().entries_after(0), raft.raft_log.unstable_entries());
+        (self.log_base(), log.len(), unstable.len()).hash(hasher);
         for entry in log.chain(unstable) {
             (entry.index, entry.term, entry.entry_type as i32, &entry.data[..]).hash(hasher);
         }

@@ -96,7 +96,7 @@ impl RaftEngine {
             && let Some(leader) = self.leader()
         {
             slog::warn!(self.logger, "the leader commits slowly, so this node campaigns");
-            self.message(self.timeout_now(leader, self.id()));
+            self.handle_message(self.timeout_now(leader, self.id()));
         }
         if !self.is_leader() {
             return;
@@ -113,7 +113,7 @@ impl RaftEngine {
 
     /// The age of the oldest uncommitted entry under a light load.
     fn measure_commit_wait(&mut self) -> usize {
-        let (committed, last) = (self.committed(), self.last_index());
+        let (committed, last) = (self.commit_index(), self.last_index());
         let Handover { ticks, uncommitted, .. } = &mut self.handover;
         let is_loaded = self.node.raft.uncommitted_size() > LIGHT_LOAD_BYTES;
         uncommitted.retain(|(index, _)| *index > committed && !is_loaded);

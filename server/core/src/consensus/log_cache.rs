@@ -107,7 +107,7 @@ impl LogCache {
 
     /// Adds newly committed entries to the backlog, if they or earlier entries have to be read first.
     /// Returns whether it did.
-    pub(super) fn defer(&mut self, committed: Range<u64>) -> bool {
+    pub(super) fn defer_to_backlog(&mut self, committed: Range<u64>) -> bool {
         let must_wait = self.backlog_end().is_some() || committed.start <= self.left_out();
         if must_wait {
             self.backlog.extend(committed);
@@ -120,7 +120,7 @@ impl LogCache {
         let mut entries = self.backlog.take_page();
         if self.backlog.indices.start > self.left_out() {
             let rest = std::mem::take(&mut self.backlog).indices;
-            entries.extend(self.after(rest.start - 1).take(rest.count()).cloned());
+            entries.extend(self.entries_after(rest.start - 1).take(rest.count()).cloned());
         }
         entries
     }
@@ -141,11 +141,11 @@ impl LogCache {
             let term = self.outline.term(index).unwrap_or_default().0;
             self.changes.get(&index).cloned().unwrap_or(Entry { index, term, ..Entry::default() })
         };
-        (first..=self.left_out()).map(placeholder).chain(self.after(first - 1).cloned())
+        (first..=self.left_out()).map(placeholder).chain(self.entries_after(first - 1).cloned())
     }
 
     /// Does the log have an entry with this index and term?
-    pub(super) fn has(&self, entry: &Entry) -> bool {
+    pub(super) fn has_entry(&self, entry: &Entry) -> bool {
         self.outline.term(entry.index) == Some(Term(entry.term))
     }
 
@@ -154,13 +154,13 @@ impl LogCache {
         self.outline.base()
     }
 
-    pub fn last(&self) -> u64 {
-        self.outline.last()
+    pub fn last_entry_index(&self) -> u64 {
+        self.outline.last_index()
     }
 
     /// Approximate size of all entries, in memory or not.
     pub fn bytes(&self) -> u64 {
-        self.outline.bytes_between(0, self.last())
+        self.outline.bytes_between(0, self.last_entry_index())
     }
 
     /// Size of the entries after `index`, up to `last`.
@@ -176,7 +176,7 @@ impl LogCache {
     }
 
     /// The entries after `index` that are in memory.
-    pub fn after(&self, index: u64) -> impl ExactSizeIterator<Item = &Entry> {
+    pub fn entries_after(&self, index: u64) -> impl ExactSizeIterator<Item = &Entry> {
         let skipped = index.saturating_sub(self.left_out()) as usize;
         self.entries.range(skipped.min(self.entries.len())..)
     }
@@ -189,7 +189,7 @@ impl LogCache {
     /// Adds entries. They replace all entries from the first one's index on.
     pub fn append(&mut self, entries: &[Entry]) {
         let Some(first) = entries.first() else { return };
-        let (base, last) = (self.base().index.0, self.last());
+        let (base, last) = (self.base().index.0, self.last_entry_index());
         assert!(
             (base + 1..=last + 1).contains(&first.index),
             "entry {} cannot follow {base}..={last}",
@@ -242,7 +242,7 @@ impl LogCache {
 
     /// Compacts the log up to `index`. Returns the new base, if it changed.
     pub fn compact(&mut self, index: u64) -> Option<LogPosition> {
-        if index <= self.base().index.0 || index > self.last() {
+        if index <= self.base().index.0 || index > self.last_entry_index() {
             return None;
         }
         let forgotten = index.saturating_sub(self.left_out()) as usize;
@@ -292,8 +292,8 @@ impl LogCache {
         mut entries: Vec<Entry>,
     ) -> Option<GetEntriesContext> {
         // Entries may have been replaced during the read, and those in memory still can be.
-        entries.retain(|entry| entry.index <= self.left_out() && self.has(entry));
-        if self.backlog.awaits(first.0) {
+        entries.retain(|entry| entry.index <= self.left_out() && self.has_entry(entry));
+        if self.backlog.is_waiting_for(first.0) {
             self.backlog.end_read(entries);
             return None;
         }
@@ -309,7 +309,7 @@ impl LogCache {
 
     /// The last entry that is not in memory, or the base.
     pub fn left_out(&self) -> u64 {
-        self.last() - self.entries.len() as u64
+        self.last_entry_index() - self.entries.len() as u64
     }
 
     /// The entries in memory from `first` on; `None` if that entry is not in memory.
@@ -361,7 +361,7 @@ impl raft::Storage for LogCache {
         if low <= self.base().index.0 {
             return Err(raft::Error::Store(StorageError::Compacted));
         }
-        if high > self.last() + 1 || low > high {
+        if high > self.last_entry_index() + 1 || low > high {
             return Err(raft::Error::Store(StorageError::Unavailable));
         }
         if low == high {
@@ -401,7 +401,7 @@ impl raft::Storage for LogCache {
     }
 
     fn last_index(&self) -> raft::Result<u64> {
-        Ok(self.last())
+        Ok(self.last_entry_index())
     }
 
     /// The newest snapshot, if `to` is a member in it: a node that is not would refuse it.

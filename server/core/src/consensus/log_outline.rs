@@ -28,15 +28,15 @@ impl LogOutline {
     }
 
     /// The last entry, or the base.
-    pub(super) fn last(&self) -> u64 {
+    pub(super) fn last_index(&self) -> u64 {
         self.base.index.0 + self.ends.len() as u64
     }
 
     /// Adds the next entry.
     pub(super) fn push(&mut self, term: Term, bytes: u64) {
-        self.ends.push_back(self.end_of(self.last()) + bytes);
+        self.ends.push_back(self.end_of(self.last_index()) + bytes);
         if self.terms.back().is_none_or(|(_, last)| *last != term) {
-            self.terms.push_back((self.last(), term));
+            self.terms.push_back((self.last_index(), term));
         }
     }
 
@@ -62,7 +62,7 @@ impl LogOutline {
         if index == self.base.index.0 {
             return Some(self.base.term);
         }
-        let is_here = index > self.base.index.0 && index <= self.last();
+        let is_here = index > self.base.index.0 && index <= self.last_index();
         let after = self.terms.partition_point(|(first, _)| *first <= index);
         self.terms.get(after.checked_sub(1)?).filter(|_| is_here).map(|(_, term)| *term)
     }
@@ -74,7 +74,7 @@ impl LogOutline {
 
     /// The cumulative size up to the end of this entry, or of the nearest one in the outline.
     fn end_of(&self, index: u64) -> u64 {
-        match index.min(self.last()).checked_sub(self.base.index.0 + 1) {
+        match index.min(self.last_index()).checked_sub(self.base.index.0 + 1) {
             Some(place) => self.ends[place as usize],
             None => self.start,
         }
@@ -108,7 +108,7 @@ mod tests {
         outline.truncate(7);
         outline.push(Term(6), 100);
         assert_eq!(terms(&outline), [1, 2, 2, 5, 5, 6]);
-        assert_eq!((outline.last(), outline.bytes_between(6, 99)), (8, 110));
+        assert_eq!((outline.last_index(), outline.bytes_between(6, 99)), (8, 110));
         outline.compact(5);
         assert_eq!((outline.base(), terms(&outline)), (position(5, 2), vec![2, 5, 5, 6]));
         assert_eq!(outline.bytes_between(0, 99), 120);

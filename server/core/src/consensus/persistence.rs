@@ -76,19 +76,19 @@ impl Persistence {
     }
 
     /// Holds back all further batches while a snapshot is installed. Returns those that may still be written.
-    pub(super) fn hold(&mut self) -> Vec<Persist> {
+    pub(super) fn hold_batches(&mut self) -> Vec<Persist> {
         self.installing = true;
         std::mem::take(&mut self.batches)
     }
 
     /// Releases the held batches, once the snapshot is installed.
-    pub(super) fn release(&mut self) {
+    pub(super) fn release_batches(&mut self) {
         self.installing = false;
         self.batches.append(&mut self.held);
     }
 
     /// Batches that may be written now.
-    pub(super) fn take(&mut self) -> Vec<Persist> {
+    pub(super) fn take_writable(&mut self) -> Vec<Persist> {
         std::mem::take(&mut self.batches)
     }
 
@@ -96,7 +96,7 @@ impl Persistence {
     pub(super) fn push(&mut self, ready: PendingReady) -> Option<Done> {
         self.pending.push_back(ready);
         if self.pending.iter().all(|pending| !pending.has_writes) {
-            self.done(PersistNumber(0))
+            self.mark_durable(PersistNumber(0))
         } else {
             None
         }
@@ -108,7 +108,7 @@ impl Persistence {
     }
 
     /// Notes that every batch up to `number` is durable. Returns the readies that this completes.
-    pub(super) fn done(&mut self, number: PersistNumber) -> Option<Done> {
+    pub(super) fn mark_durable(&mut self, number: PersistNumber) -> Option<Done> {
         assert!(number <= self.last_number(), "batch {} was never handed out", number.0);
         let mut done = None;
         while let Some(front) =

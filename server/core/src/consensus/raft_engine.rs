@@ -203,7 +203,7 @@ impl RaftEngine {
             invariants: Some(Invariants::new(applied)),
             logger: config.logger.clone(),
         };
-        engine.configured_at(state.position.index);
+        engine.set_configuration_index(state.position.index);
         engine.draw_election_timeout();
         engine.after_call();
         engine.announce_repair();
@@ -236,12 +236,12 @@ impl RaftEngine {
     }
 
     /// Handles a peer's message. An invalid one is dropped, as the network might drop it.
-    pub fn message(&mut self, mut message: Message) {
+    pub fn handle_message(&mut self, mut message: Message) {
         self.track_removal(&message);
         self.track_handover(&message);
         if self.repair_between_peers(&mut message) {
             self.after_call();
-        } else if self.admits(&mut message) {
+        } else if self.admit_message(&mut message) {
             let kept = self.entries_behind_snapshot(&message);
             let condition = self.condition_of_vote(&message);
             let earlier = self.node.raft.msgs.len();
@@ -324,8 +324,8 @@ impl RaftEngine {
 
     /// Records that all batches up to `number` are durable. The results come with
     /// [`Self::take_ready`].
-    pub fn persisted(&mut self, number: PersistNumber) {
-        if let Some(done) = self.persistence.done(number) {
+    pub fn on_persisted(&mut self, number: PersistNumber) {
+        if let Some(done) = self.persistence.mark_durable(number) {
             self.on_done(done);
         }
     }
@@ -344,15 +344,15 @@ impl RaftEngine {
     }
 
     /// Records that the state machine has applied all entries up to `index`.
-    pub fn applied(&mut self, index: LogIndex) {
+    pub fn on_applied(&mut self, index: LogIndex) {
         self.node.advance_apply_to(index.0);
         self.after_call();
         self.campaign_if_told();
     }
 
     /// Notes that the state machine has installed the snapshot that was handed out last.
-    pub fn installed(&mut self) {
-        self.persistence.release();
+    pub fn on_snapshot_installed(&mut self) {
+        self.persistence.release_batches();
     }
 
     /// Is a snapshot being installed?
@@ -361,7 +361,7 @@ impl RaftEngine {
     }
 
     /// Notes that messages to this peer are being lost.
-    pub fn unreachable(&mut self, peer: NodeId) {
+    pub fn on_unreachable(&mut self, peer: NodeId) {
         self.node.report_unreachable(peer.0);
         self.after_call();
     }
@@ -466,7 +466,7 @@ impl RaftEngine {
     }
 
     /// The commit index.
-    pub fn committed(&self) -> LogIndex {
+    pub fn commit_index(&self) -> LogIndex {
         LogIndex(self.node.raft.raft_log.committed)
     }
 
@@ -543,7 +543,7 @@ impl RaftEngine {
         }
         self.node.raft.set_randomized_election_timeout(self.election_timeout);
         if self.is_new() {
-            self.node.raft.pending_request_snapshot = self.base().index.0.max(ANY_SNAPSHOT);
+            self.node.raft.pending_request_snapshot = self.log_base().index.0.max(ANY_SNAPSHOT);
         }
     }
 

@@ -162,7 +162,7 @@ impl RaftEngine {
     /// Records the current members in future hard states. A replica that is under repair or still reads its log may
     /// have fallen back to an old configuration, so it keeps its earlier record.
     pub(super) fn note_members(&mut self) {
-        let later = self.configuration_index.0 + 1..self.committed().0 + 1;
+        let later = self.configuration_index.0 + 1..self.commit_index().0 + 1;
         let is_outdated = self.log().has_left_out_change(later);
         if self.repair.mark.is_none() && self.repair.held_commit.is_none() && !is_outdated {
             let members = Some(Vec::from_iter(self.configuration.members()));

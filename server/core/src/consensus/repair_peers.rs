@@ -70,7 +70,7 @@ impl Search {
 impl RaftEngine {
     /// Takes fragments of the earlier log, and adopts them as soon as they continue the present one.
     pub fn add_fragments(&mut self, mut fragments: Vec<RecoveredLog>) {
-        fragments.sort_by_key(|fragment| Reverse(fragment.last_position().recency()));
+        fragments.sort_by_key(|fragment| Reverse(fragment.last_position().election_order_key()));
         self.search.fragments = fragments;
         self.adopt_fragments();
         self.after_call();
@@ -87,7 +87,7 @@ impl RaftEngine {
         let is_served = |_: &NodeId, after: &mut LogPosition| after.index.0 + 1 == first.0;
         let waiting: Vec<_> = self.search.reading.extract_if(.., is_served).collect();
         for (peer, after) in waiting {
-            if self.has(after) && !self.is_installing() && self.node.raft.snap().is_none() {
+            if self.has_entry(after) && !self.is_installing() && self.node.raft.snap().is_none() {
                 self.send_entries(peer.0, after);
                 self.search.reading.remove(&peer);
             }
@@ -138,14 +138,14 @@ impl RaftEngine {
     /// Commits up to the entry that a peer knows to be committed, if the log has it.
     pub(super) fn learn_commit(&mut self, message: &Message) {
         let known = position(message.commit, message.commit_term);
-        if known.index > self.committed() && self.has(known) && !self.is_new() {
+        if known.index > self.commit_index() && self.has_entry(known) && !self.is_new() {
             self.stop_campaign();
             self.node.raft.raft_log.commit_to(known.index.0);
         }
     }
 
     /// Is this an entry of the log, or its base?
-    pub(super) fn has(&self, entry: LogPosition) -> bool {
+    pub(super) fn has_entry(&self, entry: LogPosition) -> bool {
         let log = &self.node.raft.raft_log;
         (log.first_index() - 1..=log.last_index()).contains(&entry.index.0)
             && log.match_term(entry.index.0, entry.term.0)
@@ -196,12 +196,12 @@ impl RaftEngine {
             return self.send_snapshot(question.from, question.request_snapshot);
         }
         let end = position(question.index, question.log_term);
-        if self.end().recency() <= end.recency() {
+        if self.end().election_order_key() <= end.election_order_key() {
             return;
         }
         let committed = position(question.commit, question.commit_term);
-        let base = self.base().index;
-        match [end, committed].into_iter().find(|joint| self.has(*joint)) {
+        let base = self.log_base().index;
+        match [end, committed].into_iter().find(|joint| self.has_entry(*joint)) {
             Some(joint) => self.send_entries(question.from, joint),
             None if committed.index < base => self.send_snapshot(question.from, base.0),
             None => {}
@@ -273,8 +273,8 @@ impl RaftEngine {
     fn adopt_fragments(&mut self) {
         let mut fragments = std::mem::take(&mut self.search.fragments);
         while fragments.iter().any(|fragment| self.adopt(fragment.base, &fragment.entries)) {}
-        let end = self.end().recency();
-        fragments.retain(|fragment| fragment.last_position().recency() > end);
+        let end = self.end().election_order_key();
+        fragments.retain(|fragment| fragment.last_position().election_order_key() > end);
         self.search.fragments = fragments;
     }
 
@@ -284,12 +284,15 @@ impl RaftEngine {
         let term = self.node.raft.term;
         let entries = &entries[..entries.partition_point(|entry| entry.term <= term)];
         let end = entries.last().map(LogPosition::of).unwrap_or_default();
-        if !self.is_searching() || self.is_new() || end.recency() <= self.end().recency() {
+        if !self.is_searching()
+            || self.is_new()
+            || end.election_order_key() <= self.end().election_order_key()
+        {
             return false;
         }
-        let known = entries.iter().rposition(|entry| self.has(LogPosition::of(entry)));
+        let known = entries.iter().rposition(|entry| self.has_entry(LogPosition::of(entry)));
         let joint = known.map_or(base, |place| LogPosition::of(&entries[place]));
-        if !self.has(joint) || joint.index < self.committed() {
+        if !self.has_entry(joint) || joint.index < self.commit_index() {
             return false;
         }
         let new = &entries[known.map_or(0, |place| place + 1)..];

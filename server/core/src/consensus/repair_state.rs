@@ -33,7 +33,7 @@ impl RaftEngine {
         self.repair.held_commit.filter(|_| message.get_msg_type() == MessageType::MsgSnapshot)?;
         let metadata = message.get_snapshot().get_metadata();
         let last = LogPosition { index: LogIndex(metadata.index), term: Term(metadata.term) };
-        self.has(last).then(|| self.log().with_placeholders(last.index.0 + 1).collect())
+        self.has_entry(last).then(|| self.log().with_placeholders(last.index.0 + 1).collect())
     }
 
     /// Restores the entries from `entries_behind_snapshot`, if raft-rs has accepted the snapshot and emptied its log.
@@ -59,7 +59,7 @@ impl RaftEngine {
     pub(super) fn cut_log(&mut self, snapshot: LogPosition, entries: &mut Vec<Entry>) -> Persist {
         let log = self.node.mut_store();
         if self.repair.continued_snapshot.take() == Some(snapshot.index) {
-            entries.retain(|entry| !log.has(entry));
+            entries.retain(|entry| !log.has_entry(entry));
             return Persist { compact: log.compact(snapshot.index.0), ..Persist::default() };
         }
         log.reset(snapshot);

@@ -136,14 +136,14 @@ impl SoloEngine {
         self.reads.push(context);
     }
 
-    pub(super) fn persisted(&mut self, number: PersistNumber) {
+    pub(super) fn on_persisted(&mut self, number: PersistNumber) {
         while let Some(write) = self.writes.pop_front_if(|write| write.number <= number) {
             self.committed = write.last;
             self.uncommitted_bytes -= write.bytes;
         }
     }
 
-    pub(super) fn applied(&mut self, index: LogIndex) {
+    pub(super) fn on_applied(&mut self, index: LogIndex) {
         self.applied = index.0;
     }
 
@@ -184,7 +184,7 @@ impl SoloEngine {
             self.log.append(&entries);
             let bytes = entries.iter().map(|entry| entry.data.len() as u64).sum();
             let number = self.write(Persist { entries, must_sync: true, ..Persist::default() });
-            self.writes.push_back(Write { number, last: self.log.last(), bytes });
+            self.writes.push_back(Write { number, last: self.log.last_entry_index(), bytes });
         }
         let index = LogIndex(self.committed);
         EngineReady {
@@ -198,9 +198,9 @@ impl SoloEngine {
     /// The next committed entries that are in memory. They are not applied, so none is compacted.
     fn hand_out(&mut self) -> Vec<CommittedEntry> {
         let backlog = self.log.take_backlog();
-        let is_deferred = self.log.defer(self.handed_out + 1..self.committed + 1);
+        let is_deferred = self.log.defer_to_backlog(self.handed_out + 1..self.committed + 1);
         let fresh = if is_deferred { 0 } else { (self.committed - self.handed_out) as usize };
-        let entries = backlog.iter().chain(self.log.after(self.handed_out).take(fresh));
+        let entries = backlog.iter().chain(self.log.entries_after(self.handed_out).take(fresh));
         self.handed_out = self.committed;
         entries
             .map(|entry| CommittedEntry {
@@ -227,12 +227,12 @@ impl SoloEngine {
         self.term
     }
 
-    pub(super) fn committed(&self) -> LogIndex {
+    pub(super) fn commit_index(&self) -> LogIndex {
         LogIndex(self.committed)
     }
 
     pub(super) fn last_index(&self) -> LogIndex {
-        LogIndex(self.log.last() + self.proposed.len() as u64)
+        LogIndex(self.log.last_entry_index() + self.proposed.len() as u64)
     }
 
     pub(super) fn configuration(&self) -> &Configuration {
@@ -250,8 +250,8 @@ impl SoloEngine {
     pub(super) fn fingerprint(&self, hasher: &mut impl Hasher) {
         (self.id, self.term, self.committed, self.handed_out, self.applied).hash(hasher);
         (self.log.base(), self.log.newest_snapshot()).hash(hasher);
-        (self.log.after(0).len(), self.proposed.len()).hash(hasher);
-        for entry in self.log.after(0).chain(&self.proposed) {
+        (self.log.entries_after(0).len(), self.proposed.len()).hash(hasher);
+        for entry in self.log.entries_after(0).chain(&self.proposed) {
             (entry.index, entry.term, &entry.data[..]).hash(hasher);
         }
         let writes = self.writes.iter().map(|write| (write.last, write.bytes));

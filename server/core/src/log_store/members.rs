@@ -41,7 +41,7 @@ pub enum OnDamage {
 
 impl OnDamage {
     /// Is the group with this hard state repaired?
-    pub fn repairs(self, hard_state: &HardState) -> bool {
+    pub fn should_repair(self, hard_state: &HardState) -> bool {
         match self {
             OnDamage::Repair => true,
             OnDamage::Refuse => false,
@@ -63,7 +63,7 @@ mod tests {
         for has_peers in [false, true] {
             let on_damage = OnDamage::RefuseIfAlone { node: NodeId(1), has_peers };
             let mut hard_state = HardState::default();
-            assert_eq!(on_damage.repairs(&hard_state), has_peers);
+            assert_eq!(on_damage.should_repair(&hard_state), has_peers);
             for members in [&[1, 2][..], &[1], &[2], &[]] {
                 let recorded: Vec<NodeId> = members.iter().copied().map(NodeId).collect();
                 record_members(&mut hard_state, &recorded);
@@ -71,7 +71,7 @@ mod tests {
                 let stored = hard_state.write_to_bytes().unwrap();
                 let stored = HardState::parse_from_bytes(&stored).unwrap();
                 assert_eq!(recorded_members(&stored), Some(recorded));
-                assert_eq!(on_damage.repairs(&stored), members != [1]);
+                assert_eq!(on_damage.should_repair(&stored), members != [1]);
             }
         }
     }

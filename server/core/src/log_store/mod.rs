@@ -188,7 +188,7 @@ impl LogPosition {
     }
 
     /// Orders the logs that end here as an election does (Raft §5.4.1).
-    pub fn recency(self) -> (Term, LogIndex) {
+    pub fn election_order_key(self) -> (Term, LogIndex) {
         (self.term, self.index)
     }
 }

@@ -64,7 +64,7 @@ impl Repair {
     }
 
     /// Merges this repair with an earlier, unfinished one.
-    pub(crate) fn including(self, earlier: Option<Repair>) -> Repair {
+    pub(crate) fn merged_with(self, earlier: Option<Repair>) -> Repair {
         let Some(earlier) = earlier else { return self };
         let target = if earlier.is_covered_by(self.target) { self.target } else { earlier.target };
         Repair { target, cause: self.cause.max(earlier.cause) }
@@ -72,7 +72,7 @@ impl Repair {
 
     /// Is a log that ends here at least as up to date as the lost one (Raft §5.4.1)?
     pub fn is_covered_by(self, end: LogPosition) -> bool {
-        end.recency() >= self.target.recency()
+        end.election_order_key() >= self.target.election_order_key()
     }
 
     /// Is the end of the lost log known?
@@ -94,7 +94,7 @@ pub fn prepare_for_empty_state(
     }
     let mut hard_state = HardState { commit: 0, ..end.hard_state };
     let repair = Repair { target: last, cause: Cause::Damage };
-    repair.including(Repair::of(&hard_state)).mark(&mut hard_state);
+    repair.merged_with(Repair::of(&hard_state)).mark(&mut hard_state);
     let reset = Some(LogPosition::default());
     let hard_state = Some(hard_state);
     log.write(&[LogBatch { group, reset, hard_state, ..LogBatch::default() }], true)

@@ -11,12 +11,12 @@ use super::leases::Leases;
 use super::members::Members;
 use super::proposals::Proposals;
 use super::reads::{Purpose, Reads};
-use super::recovery::{ConsistentLog, fit};
+use super::recovery::{ConsistentLog, reconcile_log};
 use super::repairs::{Reports, Start};
 use super::session_expiry::SessionExpiry;
 use super::snapshots::Snapshots;
 use super::status::{MemberStatus, ReplicaStatus};
-use super::transfer::{Transfer, candidate};
+use super::transfer::{Transfer, choose_transferee};
 use super::versions::Versions;
 use crate::command::{Command, LogCommand};
 use crate::consensus::{Engine, EngineConfig, EngineKind, ProposeError};
@@ -67,7 +67,7 @@ impl Replica {
         let fitting = if config.engine == EngineKind::Raft && state.position.index.0 == 0 {
             ConsistentLog { log: recovered, reset: false }
         } else {
-            fit(recovered, state)?
+            reconcile_log(recovered, state)?
         };
         let engine_config = EngineConfig {
             id: config.id,
@@ -82,7 +82,8 @@ impl Replica {
         if let Engine::Raft(raft) = &mut engine {
             raft.set_boot(config.boot);
         }
-        let newest = engine.newest_snapshot().map_or(engine.base().index, |newest| newest.index);
+        let newest =
+            engine.newest_snapshot().map_or(engine.log_base().index, |newest| newest.index);
         let mut replica = Replica {
             lacks_state: matches!(&engine, Engine::Raft(raft) if raft.has_lost_state()),
             reports: Reports::default(),
@@ -112,10 +113,10 @@ impl Replica {
             Input::Tick => self.tick(),
             Input::Idle => self.engine.announce_commit(),
             Input::Message(message) => {
-                self.members.heard_of(NodeId(message.from), self.ticks);
-                self.versions.hear(&message);
-                self.reports.hear(&message, self.ticks);
-                self.engine.message(message);
+                self.members.record_contact(NodeId(message.from), self.ticks);
+                self.versions.record_peer_version(&message);
+                self.reports.record_report(&message, self.ticks);
+                self.engine.handle_message(message);
                 self.start.limit_to(self.engine.last_index());
             }
             Input::Write { request, mut command } => {
@@ -127,29 +128,30 @@ impl Replica {
             Input::ChangeMembers { request, change, timeout_ticks } => {
                 let deadline = self.ticks.saturating_add(timeout_ticks);
                 let engine = &mut self.engine;
-                let started = self.members.change(engine, request, &change, self.ticks, deadline);
+                let started =
+                    self.members.start_change(engine, request, &change, self.ticks, deadline);
                 self.reject_unless(request, started);
             }
             Input::TransferLeader { request, to } => self.transfer_leader(request, to),
             Input::TakeSnapshot { request } => {
                 self.effects.replies.extend(self.snapshots.request(request));
             }
-            Input::Persisted(number) => self.engine.persisted(number),
+            Input::Persisted(number) => self.engine.on_persisted(number),
             Input::Applied { index, entries, leases } => {
                 assert!(index > self.applied, "entry {index} was applied after {}", self.applied);
                 self.applied = index;
-                self.engine.applied(index);
-                self.leases.applied(&leases, self.ticks);
-                self.session_expiry.applied(&entries, self.ticks);
-                self.effects.replies.extend(self.proposals.applied(index, entries));
+                self.engine.on_applied(index);
+                self.leases.on_applied(&leases, self.ticks);
+                self.session_expiry.on_applied(&entries, self.ticks);
+                self.effects.replies.extend(self.proposals.answer_applied(index, entries));
             }
             Input::Installed { position, leases } => self.installed(position, &leases),
             Input::SnapshotTaken { position, configuration } => {
-                let replies = self.snapshots.taken(&mut self.engine, position, configuration);
+                let replies = self.snapshots.on_taken(&mut self.engine, position, configuration);
                 self.effects.replies.extend(replies);
             }
             Input::SnapshotFailed => {
-                self.effects.replies.extend(self.snapshots.failed(self.ticks));
+                self.effects.replies.extend(self.snapshots.on_failed(self.ticks));
             }
             Input::SnapshotSent { to, position, ok } => {
                 if let Engine::Raft(raft) = &mut self.engine {
@@ -164,23 +166,23 @@ impl Replica {
                     self.engine.snapshot_sent(to, ok);
                 }
             }
-            Input::Unreachable(peer) => self.engine.unreachable(peer),
+            Input::Unreachable(peer) => self.engine.on_unreachable(peer),
         }
     }
 
     /// Returns the effects of all inputs since the last call.
     pub fn take_effects(&mut self) -> Effects {
         self.settle_reads();
-        self.members.drive(&mut self.engine, self.ticks);
+        self.members.propose_next_step(&mut self.engine, self.ticks);
         let led = self.engine.is_leader();
         let ready = self.engine.take_ready();
         let signed = ready.messages.into_iter().map(|mut message| {
-            self.versions.sign(&mut message);
+            self.versions.add_to_message(&mut message);
             message
         });
         self.effects.messages.extend(signed);
         for snapshot in &ready.snapshots {
-            self.snapshots.leaves(snapshot.to, snapshot.position);
+            self.snapshots.on_sending(snapshot.to, snapshot.position);
         }
         self.effects.snapshots.extend(ready.snapshots);
         self.effects.persist.extend(ready.persist);
@@ -190,7 +192,7 @@ impl Replica {
         self.effects.install = ready.install.or(self.effects.install.take());
         if led && !self.engine.is_leader() && self.is_removed() {
             // A removed replica does not learn whether its entries are committed.
-            self.effects.replies.extend(self.proposals.forget(LogIndex(u64::MAX)));
+            self.effects.replies.extend(self.proposals.answer_as_unknown(LogIndex(u64::MAX)));
         }
         for (context, index) in ready.reads {
             self.reads.confirm(&context, index);
@@ -199,10 +201,11 @@ impl Replica {
         if self.seen.key != self.seen_key() {
             self.see_members();
         }
-        let members = self.members.settle(&self.engine, self.applied, self.ticks);
+        let members = self.members.answer_finished_requests(&self.engine, self.applied, self.ticks);
         self.effects.replies.extend(members);
-        self.effects.replies.extend(self.transfer.settle(&self.engine, self.ticks));
-        self.effects.take_snapshot = self.snapshots.take(&self.engine, self.applied, self.ticks);
+        self.effects.replies.extend(self.transfer.answer_if_finished(&self.engine, self.ticks));
+        self.effects.take_snapshot =
+            self.snapshots.start_if_due(&self.engine, self.applied, self.ticks);
         self.assert_invariants();
         std::mem::take(&mut self.effects)
     }
@@ -211,9 +214,9 @@ impl Replica {
     /// those of Raft.
     fn assert_invariants(&self) {
         let applied = self.applied;
-        let committed = self.engine.committed();
+        let committed = self.engine.commit_index();
         assert!(applied <= committed, "entry {applied} is applied, and {committed} is committed");
-        let base = self.engine.base().index;
+        let base = self.engine.log_base().index;
         assert!(
             base <= applied || self.engine.is_installing() || self.lacks_state,
             "the log is compacted up to {base}, but the state ends at {applied}"
@@ -235,10 +238,10 @@ impl Replica {
             role: self.engine.role(),
             term: self.engine.term(),
             leader: self.engine.leader(),
-            committed: self.engine.committed(),
+            committed: self.engine.commit_index(),
             applied: self.applied,
             persisted: self.engine.persisted_index(),
-            first_index: LogIndex(self.engine.base().index.0 + 1),
+            first_index: LogIndex(self.engine.log_base().index.0 + 1),
             last_index: self.engine.last_index(),
             log_bytes: self.engine.log().memory_bytes(),
             snapshot: self.engine.newest_snapshot(),
@@ -249,7 +252,7 @@ impl Replica {
     }
 
     /// On the leader: the number of entries by which each follower is behind. Empty elsewhere.
-    pub fn lags(&self) -> BTreeMap<NodeId, u64> {
+    pub fn follower_lags(&self) -> BTreeMap<NodeId, u64> {
         let last = self.engine.last_index();
         let members = self.engine.configuration().members().into_iter();
         let others = members.filter(|member| *member != self.config.id);
@@ -273,7 +276,7 @@ impl Replica {
 
     /// Asks for a new snapshot to replace a damaged one.
     pub fn want_snapshot(&mut self) {
-        self.snapshots.want();
+        self.snapshots.request_soon();
     }
 
     /// The current term.
@@ -282,8 +285,8 @@ impl Replica {
     }
 
     /// The commit index.
-    pub fn committed(&self) -> LogIndex {
-        self.engine.committed()
+    pub fn commit_index(&self) -> LogIndex {
+        self.engine.commit_index()
     }
 
     /// The last known configuration of the group.
@@ -325,7 +328,7 @@ impl Replica {
         self.members.tick(&self.engine);
         self.reports.forget_before(self.ticks.saturating_sub(self.config.election_ticks as u64));
         self.see_members();
-        self.versions.common(&self.engine);
+        self.versions.common_version(&self.engine);
         self.revoke_leases();
         let expired = self.proposals.expire(self.ticks);
         self.effects.replies.extend(expired);
@@ -340,7 +343,9 @@ impl Replica {
             } else {
                 Rejection::NotLeader { leader: self.engine.leader() }
             }
-        } else if self.engine.is_leader() && command.needs > self.versions.common(&self.engine) {
+        } else if self.engine.is_leader()
+            && command.needs > self.versions.common_version(&self.engine)
+        {
             Rejection::NotUnderstood
         } else {
             match self.engine.propose(command.encode_entry()) {
@@ -392,7 +397,7 @@ impl Replica {
         let (engine, members, ticks) = (&mut self.engine, &self.members, self.ticks);
         let deadline = ticks.saturating_add(2 * self.config.election_ticks as u64);
         let started = if engine.is_leader() {
-            candidate(engine, to, |node| members.is_active(engine, node, ticks))
+            choose_transferee(engine, to, |node| members.is_active(engine, node, ticks))
                 .and_then(|to| self.transfer.start(engine, request, to, deadline))
                 .map_err(Rejection::from)
         } else {
@@ -405,10 +410,10 @@ impl Replica {
         assert!(position.index >= self.applied, "an older snapshot has replaced the state");
         self.applied = position.index;
         self.lacks_state = false;
-        self.engine.installed();
-        self.snapshots.installed(position);
+        self.engine.on_snapshot_installed();
+        self.snapshots.on_installed(position);
         self.leases = Leases::new(leases, self.config.tick);
-        self.effects.replies.extend(self.proposals.forget(position.index));
+        self.effects.replies.extend(self.proposals.answer_as_unknown(position.index));
     }
 
     /// Was this replica removed from its group?
@@ -425,7 +430,7 @@ impl Replica {
 
     /// Rejects the reads that were waiting when leadership was lost, and starts the queued ones.
     fn settle_reads(&mut self) {
-        let refused = self.reads.leadership(
+        let refused = self.reads.on_leadership_change(
             self.engine.is_leader(),
             self.engine.term(),
             self.engine.leader(),
@@ -439,7 +444,7 @@ impl Replica {
     }
 
     fn release_reads(&mut self) {
-        for (request, purpose) in self.reads.release(self.applied) {
+        for (request, purpose) in self.reads.take_ready(self.applied) {
             match purpose {
                 Purpose::Read => self.effects.reads.push(request),
                 Purpose::KeepAlive(lease, term) => self.answer_keep_alive(request, lease, term),
@@ -468,7 +473,7 @@ impl Replica {
     /// The start of the log, and its entries as (term, data). For invariants in tests, which keep
     /// all entries in memory.
     pub fn log(&self) -> (LogPosition, impl Iterator<Item = (Term, &[u8])>) {
-        let entries = self.engine.log().after(0);
-        (self.engine.base(), entries.map(|entry| (Term(entry.term), &entry.data[..])))
+        let entries = self.engine.log().entries_after(0);
+        (self.engine.log_base(), entries.map(|entry| (Term(entry.term), &entry.data[..])))
     }
 }

@@ -13,7 +13,7 @@ impl Replica {
         raft.watch_storage(wait);
         if raft.is_stuck() && !raft.is_leader() {
             // It applies nothing, so the requests from its time as a leader would only time out.
-            self.effects.replies.extend(self.proposals.forget(LogIndex(u64::MAX)));
+            self.effects.replies.extend(self.proposals.answer_as_unknown(LogIndex(u64::MAX)));
             self.effects.replies.extend(self.reads.refuse_confirmed(raft.leader()));
         }
     }

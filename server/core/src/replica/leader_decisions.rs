@@ -3,7 +3,7 @@
 //! its own node.
 
 use super::core::Replica;
-use super::leases::ticks;
+use super::leases::ttl_in_ticks;
 use crate::command::{Command, LogCommand};
 
 impl Replica {
@@ -13,18 +13,18 @@ impl Replica {
     }
 
     pub(super) fn add_leader_decisions(&mut self, command: &mut LogCommand) {
-        let silent_since = self.session_expiry.since(self.ticks);
+        let silent_since = self.session_expiry.expiry_revision(self.ticks);
         command.limit_sessions(self.config.sessions_max, silent_since);
         // Far from the limit no session is expired, and the entry needs no newer version.
         if command.session_limits.is_some() && self.session_expiry.is_near_limit {
-            command.expire_silent_sessions_first(self.versions.common(&self.engine));
+            command.expire_silent_sessions_first(self.versions.common_version(&self.engine));
         }
         command.needs = command.version();
         if let Some(Command::GrantLease(grant)) = &mut command.command
             && grant.ttl_ms != 0
         {
             // Replicas of an older version read this field only.
-            grant.ttl_ticks = ticks(grant.ttl_ms, self.config.tick);
+            grant.ttl_ticks = ttl_in_ticks(grant.ttl_ms, self.config.tick);
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use super::core::Replica;
 use super::effects::{Rejection, Reply};
-use super::leases::ticks;
+use super::leases::ttl_in_ticks;
 use super::reads::Purpose;
 use crate::command::{Command, LogCommand, RevokeLease};
 use crate::types::{RequestId, Term};
@@ -17,7 +17,7 @@ impl Replica {
         let reply = if !self.engine.is_leader() || self.engine.term() != term {
             Reply::Rejected(Rejection::NotLeader { leader: self.engine.leader() })
         } else if let Some(ttl_ms) = self.leases.keep_alive(lease, self.ticks) {
-            Reply::KeptAlive { ttl_ticks: ticks(ttl_ms, self.config.tick), ttl_ms }
+            Reply::KeptAlive { ttl_ticks: ttl_in_ticks(ttl_ms, self.config.tick), ttl_ms }
         } else {
             Reply::Rejected(Rejection::LeaseNotFound)
         };
@@ -27,18 +27,18 @@ impl Replica {
     /// Proposes to revoke the expired leases.
     pub(super) fn revoke_leases(&mut self) {
         self.look_at_leadership();
-        for lease in self.leases.over(self.ticks) {
+        for lease in self.leases.expired(self.ticks) {
             let revoke = Command::RevokeLease(RevokeLease { lease });
             if self.engine.propose(LogCommand::new(0, 0, revoke).encode_entry()).is_err() {
                 // Repeated at the next tick.
                 return;
             }
-            self.leases.revoking(lease, self.ticks);
+            self.leases.mark_revoking(lease, self.ticks);
         }
     }
 
     fn look_at_leadership(&mut self) {
         let leads = self.engine.is_leader().then(|| self.engine.term());
-        self.leases.leadership(leads, self.ticks);
+        self.leases.set_leader_term(leads, self.ticks);
     }
 }

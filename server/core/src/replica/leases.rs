@@ -66,7 +66,7 @@ impl Leases {
     pub(super) fn new(granted: &[LeaseChange], tick: Duration) -> Leases {
         let (leases, by_due) = (BTreeMap::new(), BTreeSet::new());
         let mut leases = Leases { tick, leases, by_due, leads: None };
-        leases.applied(granted, 0);
+        leases.on_applied(granted, 0);
         leases
     }
 
@@ -75,7 +75,7 @@ impl Leases {
     }
 
     /// Updates the leases after entries that granted or ended some.
-    pub(super) fn applied(&mut self, changes: &[LeaseChange], ticks: u64) {
+    pub(super) fn on_applied(&mut self, changes: &[LeaseChange], ticks: u64) {
         for change in changes {
             match *change {
                 LeaseChange::Granted { id, ttl_ms } => {
@@ -94,7 +94,7 @@ impl Leases {
 
     /// Sets whether this replica leads. When it begins to lead, all leases get their full time to
     /// live.
-    pub(super) fn leadership(&mut self, leads: Option<Term>, ticks: u64) {
+    pub(super) fn set_leader_term(&mut self, leads: Option<Term>, ticks: u64) {
         if self.leads == leads {
             return;
         }
@@ -120,13 +120,13 @@ impl Leases {
     }
 
     /// The expired leases.
-    pub(super) fn over(&self, ticks: u64) -> Vec<u64> {
+    pub(super) fn expired(&self, ticks: u64) -> Vec<u64> {
         let over = self.by_due.range(..=(ticks, u64::MAX));
         over.take(REVOKES_MAX).map(|(_, id)| *id).collect()
     }
 
     /// Records that the revocation of a lease was proposed.
-    pub(super) fn revoking(&mut self, id: u64, ticks: u64) {
+    pub(super) fn mark_revoking(&mut self, id: u64, ticks: u64) {
         let Some(lease) = self.leases.get_mut(&id) else { return };
         lease.revoked_in = self.leads;
         self.set_due(id, ticks.saturating_add(REPEAT_TICKS));
@@ -134,7 +134,7 @@ impl Leases {
 
     fn restart(&mut self, id: u64, now: u64) {
         let Some(lease) = self.leases.get(&id) else { return };
-        let ttl = ticks(lease.ttl_ms, self.tick);
+        let ttl = ttl_in_ticks(lease.ttl_ms, self.tick);
         let due = now.saturating_add(ttl).saturating_add(1 + TICKS_LATE_MAX);
         self.set_due(id, due);
     }
@@ -159,7 +159,7 @@ impl Leases {
 }
 
 /// The number of ticks that last at least this long.
-pub(super) fn ticks(ttl_ms: u64, tick: Duration) -> u64 {
+pub(super) fn ttl_in_ticks(ttl_ms: u64, tick: Duration) -> u64 {
     let nanos = u128::from(ttl_ms) * 1_000_000;
     u64::try_from(nanos.div_ceil(tick.as_nanos().max(1))).unwrap_or(u64::MAX)
 }
@@ -175,32 +175,32 @@ mod tests {
     #[test]
     fn a_lease_never_lasts_shorter_than_was_asked() {
         let tick = Duration::from_millis(50);
-        assert_eq!(ticks(1_000, tick), 20);
-        assert_eq!(ticks(1_001, tick), 21);
-        assert_eq!(ticks(1, tick), 1);
-        assert_eq!(ticks(u64::MAX, Duration::from_nanos(1)), u64::MAX);
+        assert_eq!(ttl_in_ticks(1_000, tick), 20);
+        assert_eq!(ttl_in_ticks(1_001, tick), 21);
+        assert_eq!(ttl_in_ticks(1, tick), 1);
+        assert_eq!(ttl_in_ticks(u64::MAX, Duration::from_nanos(1)), u64::MAX);
     }
 
     fn leading(ticks: u64) -> Leases {
         let mut leases = Leases::new(&[LeaseChange::Granted { id: 5, ttl_ms: TTL_MS }], TICK);
-        leases.leadership(Some(Term(2)), ticks);
+        leases.set_leader_term(Some(Term(2)), ticks);
         leases
     }
 
     #[test]
     fn a_lease_is_over_after_its_whole_time_and_not_before() {
         let leases = leading(100);
-        assert_eq!(leases.over(100 + WHOLE - 1), Vec::<u64>::new());
-        assert_eq!(leases.over(100 + WHOLE), vec![5]);
+        assert_eq!(leases.expired(100 + WHOLE - 1), Vec::<u64>::new());
+        assert_eq!(leases.expired(100 + WHOLE), vec![5]);
     }
 
     #[test]
     fn only_a_leader_counts() {
         let mut leases = Leases::new(&[LeaseChange::Granted { id: 5, ttl_ms: TTL_MS }], TICK);
-        assert_eq!(leases.over(u64::MAX - 1), Vec::<u64>::new());
-        leases.leadership(Some(Term(2)), 0);
-        leases.leadership(None, 1);
-        assert_eq!(leases.over(u64::MAX - 1), Vec::<u64>::new());
+        assert_eq!(leases.expired(u64::MAX - 1), Vec::<u64>::new());
+        leases.set_leader_term(Some(Term(2)), 0);
+        leases.set_leader_term(None, 1);
+        assert_eq!(leases.expired(u64::MAX - 1), Vec::<u64>::new());
         assert_eq!(leases.keep_alive(5, 2), None);
     }
 
@@ -208,37 +208,37 @@ mod tests {
     fn a_keep_alive_renews_the_lease() {
         let mut leases = leading(100);
         assert_eq!(leases.keep_alive(5, 109), Some(TTL_MS));
-        assert_eq!(leases.over(109 + WHOLE - 1), Vec::<u64>::new());
-        assert_eq!(leases.over(109 + WHOLE), vec![5]);
+        assert_eq!(leases.expired(109 + WHOLE - 1), Vec::<u64>::new());
+        assert_eq!(leases.expired(109 + WHOLE), vec![5]);
         assert_eq!(leases.keep_alive(6, 110), None);
     }
 
     #[test]
     fn a_new_term_renews_the_lease_and_cancels_its_revocation() {
         let mut leases = leading(100);
-        leases.revoking(5, 120);
+        leases.mark_revoking(5, 120);
         assert_eq!(leases.keep_alive(5, 121), None);
-        leases.leadership(Some(Term(4)), 130);
-        assert_eq!(leases.over(130 + WHOLE - 1), Vec::<u64>::new());
+        leases.set_leader_term(Some(Term(4)), 130);
+        assert_eq!(leases.expired(130 + WHOLE - 1), Vec::<u64>::new());
         assert_eq!(leases.keep_alive(5, 135), Some(TTL_MS));
     }
 
     #[test]
     fn a_revocation_without_effect_is_repeated() {
         let mut leases = leading(0);
-        leases.revoking(5, 20);
-        assert_eq!(leases.over(20 + REPEAT_TICKS - 1), Vec::<u64>::new());
-        assert_eq!(leases.over(20 + REPEAT_TICKS), vec![5]);
-        leases.applied(&[LeaseChange::Ended { id: 5 }], 30);
-        assert_eq!(leases.over(1_000), Vec::<u64>::new());
+        leases.mark_revoking(5, 20);
+        assert_eq!(leases.expired(20 + REPEAT_TICKS - 1), Vec::<u64>::new());
+        assert_eq!(leases.expired(20 + REPEAT_TICKS), vec![5]);
+        leases.on_applied(&[LeaseChange::Ended { id: 5 }], 30);
+        assert_eq!(leases.expired(1_000), Vec::<u64>::new());
         assert_eq!(leases.len(), 0);
     }
 
     #[test]
     fn a_granted_lease_counts_from_when_it_was_applied() {
         let mut leases = leading(0);
-        leases.applied(&[LeaseChange::Granted { id: 9, ttl_ms: 1 }], 50);
-        assert_eq!(leases.over(50 + 1 + TICKS_LATE_MAX), vec![5]);
-        assert_eq!(leases.over(50 + 2 + TICKS_LATE_MAX), vec![5, 9]);
+        leases.on_applied(&[LeaseChange::Granted { id: 9, ttl_ms: 1 }], 50);
+        assert_eq!(leases.expired(50 + 1 + TICKS_LATE_MAX), vec![5]);
+        assert_eq!(leases.expired(50 + 2 + TICKS_LATE_MAX), vec![5, 9]);
     }
 }

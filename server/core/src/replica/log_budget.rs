@@ -30,7 +30,8 @@ impl Replica {
     /// Are there committed entries that wait for a read of the log store before they are applied?
     pub fn is_replaying(&self) -> bool {
         let log = self.engine.log();
-        self.applied.0 < log.left_out().min(self.committed().0) && log.base().index <= self.applied
+        self.applied.0 < log.left_out().min(self.commit_index().0)
+            && log.base().index <= self.applied
     }
 
     /// Approximate size of the log in bytes, in memory or not.
@@ -66,7 +67,7 @@ impl Replica {
         let newest = self.engine.newest_snapshot().filter(|_| !self.engine.is_installing());
         let Some(newest) = newest else { return true };
         let end = snapshot.min(newest.index);
-        let base = self.engine.base().index;
+        let base = self.engine.log_base().index;
         let mut index = end;
         for progress in self.status().members.iter().filter_map(|member| member.progress) {
             let has = progress.match_index.min(end);
@@ -77,7 +78,7 @@ impl Replica {
             }
         }
         self.engine.compact(index);
-        self.engine.base().index >= end
+        self.engine.log_base().index >= end
     }
 
     /// Compacts the entries that are kept for followers that catch up. Returns whether there were

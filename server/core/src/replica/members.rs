@@ -52,7 +52,7 @@ impl Members {
     }
 
     /// Records a message of this node.
-    pub(super) fn heard_of(&mut self, node: NodeId, ticks: u64) {
+    pub(super) fn record_contact(&mut self, node: NodeId, ticks: u64) {
         // The size is limited although only members send messages, because the transport knows its
         // peers.
         if self.heard.len() < 2 * plan::MEMBERS_MAX || self.heard.contains_key(&node) {
@@ -61,7 +61,7 @@ impl Members {
     }
 
     /// Starts an operator's change, or refuses it.
-    pub(super) fn change(
+    pub(super) fn start_change(
         &mut self,
         engine: &mut Engine,
         request: RequestId,
@@ -106,7 +106,7 @@ impl Members {
     }
 
     /// Proposes the next step of a change, if this replica leads.
-    pub(super) fn drive(&mut self, engine: &mut Engine, now: u64) {
+    pub(super) fn propose_next_step(&mut self, engine: &mut Engine, now: u64) {
         let configuration = engine.configuration();
         // A learner can be removed and added again, with an empty disk, between two ticks.
         self.close.retain(|node, _| configuration.joining.contains_key(&node.0));
@@ -114,7 +114,7 @@ impl Members {
             return;
         }
         let step = if configuration.is_joint() {
-            plan::leave(configuration)
+            plan::leave_joint(configuration)
         } else {
             let caught_up = |node: NodeId| {
                 let ticks = self.close.get(&node).copied().unwrap_or(0);
@@ -134,7 +134,7 @@ impl Members {
     }
 
     /// Removes and answers the requests that are complete or have timed out.
-    pub(super) fn settle(
+    pub(super) fn answer_finished_requests(
         &mut self,
         engine: &Engine,
         applied: LogIndex,

@@ -125,7 +125,7 @@ pub(super) fn promote(configuration: &Configuration, node: NodeId, old: Option<N
 }
 
 /// Leaves a joint configuration.
-pub(super) fn leave(configuration: &Configuration) -> Step {
+pub(super) fn leave_joint(configuration: &Configuration) -> Step {
     Step { change: ConfChangeV2::default(), result: configuration.clone() }
 }
 

@@ -45,7 +45,7 @@ impl Proposals {
     }
 
     /// Answers all proposals up to `index`.
-    pub(super) fn applied(
+    pub(super) fn answer_applied(
         &mut self,
         index: LogIndex,
         entries: Vec<AppliedEntry>,
@@ -72,7 +72,7 @@ impl Proposals {
 
     /// Answers all proposals up to `index` with an unknown outcome: each was committed or
     /// overwritten, and this replica cannot tell which.
-    pub(super) fn forget(&mut self, index: LogIndex) -> Vec<(RequestId, Reply)> {
+    pub(super) fn answer_as_unknown(&mut self, index: LogIndex) -> Vec<(RequestId, Reply)> {
         let open = self.pending.split_off(&LogIndex(index.0.saturating_add(1)));
         let forgotten = std::mem::replace(&mut self.pending, open).into_values();
         forgotten.map(|it| (it.request, Reply::Rejected(Rejection::Uncertain))).collect()
@@ -111,7 +111,7 @@ mod tests {
         proposals.insert(LogIndex(5), Term(2), RequestId(1), 100);
         proposals.insert(LogIndex(6), Term(2), RequestId(2), 100);
         proposals.insert(LogIndex(7), Term(2), RequestId(3), 100);
-        let replies = proposals.applied(LogIndex(6), vec![entry(5, 2), entry(6, 3)]);
+        let replies = proposals.answer_applied(LogIndex(6), vec![entry(5, 2), entry(6, 3)]);
         assert!(matches!(replies[0], (RequestId(1), Reply::Applied { .. })));
         assert_eq!(replies[1], (RequestId(2), Reply::Rejected(Rejection::Overwritten)));
         assert_eq!(proposals.len(), 1);
@@ -122,10 +122,10 @@ mod tests {
         let mut proposals = Proposals::default();
         proposals.insert(LogIndex(5), Term(2), RequestId(1), 100);
         proposals.insert(LogIndex(6), Term(2), RequestId(2), 100);
-        let replies = proposals.forget(LogIndex(5));
+        let replies = proposals.answer_as_unknown(LogIndex(5));
         assert_eq!(replies, vec![(RequestId(1), Reply::Rejected(Rejection::Uncertain))]);
         assert_eq!(proposals.len(), 1);
-        assert_eq!(proposals.forget(LogIndex(u64::MAX)).len(), 1);
+        assert_eq!(proposals.answer_as_unknown(LogIndex(u64::MAX)).len(), 1);
     }
 
     #[test]

@@ -93,7 +93,7 @@ impl Reads {
     }
 
     /// The reads that a state machine at `applied` may answer.
-    pub(super) fn release(&mut self, applied: LogIndex) -> Vec<(RequestId, Purpose)> {
+    pub(super) fn take_ready(&mut self, applied: LogIndex) -> Vec<(RequestId, Purpose)> {
         let waiting = self.confirmed.split_off(&(LogIndex(applied.0 + 1), 0));
         let released = std::mem::replace(&mut self.confirmed, waiting);
         let reads = released.into_values().flatten();
@@ -103,7 +103,7 @@ impl Reads {
     }
 
     /// Rejects the reads that cannot be confirmed any more: all unconfirmed ones of another term.
-    pub(super) fn leadership(
+    pub(super) fn on_leadership_change(
         &mut self,
         leads: bool,
         term: Term,

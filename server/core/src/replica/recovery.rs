@@ -25,7 +25,10 @@ pub(super) struct ConsistentLog {
 }
 
 /// Compares the log with the state, and resets the log if it is behind an installed snapshot.
-pub(super) fn fit(log: RecoveredLog, state: &AppliedState) -> Result<ConsistentLog, ReplicaError> {
+pub(super) fn reconcile_log(
+    log: RecoveredLog,
+    state: &AppliedState,
+) -> Result<ConsistentLog, ReplicaError> {
     let applied = state.position;
     let (base, last) = (log.base, log.last_index());
     if applied.index < base.index {
@@ -98,7 +101,7 @@ mod tests {
     fn a_state_within_the_log_goes_on() {
         for applied in [position(10, 1), position(11, 2), position(20, 2)] {
             for installed in [None, Some(applied), Some(position(5, 1))] {
-                let fitting = fit(log(), &state(applied, installed)).expect("they fit");
+                let fitting = reconcile_log(log(), &state(applied, installed)).expect("they fit");
                 assert!(!fitting.reset);
                 assert_eq!(fitting.log, log());
             }
@@ -108,7 +111,8 @@ mod tests {
     #[test]
     fn a_log_behind_an_installed_state_is_reset() {
         let applied = position(30, 4);
-        let fitting = fit(log(), &state(applied, Some(applied))).expect("it was installed");
+        let fitting =
+            reconcile_log(log(), &state(applied, Some(applied))).expect("it was installed");
         assert!(fitting.reset);
         assert_eq!((fitting.log.base, fitting.log.last_index()), (applied, applied.index));
         let hard_state = fitting.log.hard_state;
@@ -118,7 +122,8 @@ mod tests {
     #[test]
     fn a_log_that_contradicts_an_installed_state_is_reset_and_the_vote_is_kept() {
         let applied = position(15, 3);
-        let fitting = fit(log(), &state(applied, Some(applied))).expect("it was installed");
+        let fitting =
+            reconcile_log(log(), &state(applied, Some(applied))).expect("it was installed");
         assert!(fitting.reset);
         let hard_state = fitting.log.hard_state;
         assert_eq!((hard_state.term, hard_state.vote, hard_state.commit), (3, 2, 15));
@@ -127,16 +132,19 @@ mod tests {
     #[test]
     fn a_log_behind_a_state_that_grew_there_was_lost() {
         for installed in [None, Some(position(25, 4))] {
-            let error = fit(log(), &state(position(30, 4), installed)).expect_err("it was lost");
+            let error =
+                reconcile_log(log(), &state(position(30, 4), installed)).expect_err("it was lost");
             assert!(matches!(error, ReplicaError::LogBehindState { .. }), "{error}");
         }
     }
 
     #[test]
     fn a_state_behind_the_log_and_a_foreign_state_are_refused() {
-        let error = fit(log(), &state(position(9, 1), None)).expect_err("it is compacted");
+        let error =
+            reconcile_log(log(), &state(position(9, 1), None)).expect_err("it is compacted");
         assert!(matches!(error, ReplicaError::StateBehindLog { .. }), "{error}");
-        let error = fit(log(), &state(position(15, 3), None)).expect_err("another history");
+        let error =
+            reconcile_log(log(), &state(position(15, 3), None)).expect_err("another history");
         assert!(matches!(error, ReplicaError::LogContradictsState { .. }), "{error}");
     }
 }

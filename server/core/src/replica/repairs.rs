@@ -36,7 +36,7 @@ impl Start {
         let has_lost_entries = matches!(engine, Engine::Raft(raft) if raft.has_lost_entries());
         Start {
             applied,
-            readable_from: engine.committed(),
+            readable_from: engine.commit_index(),
             is_rebuilt: applied.0 == 0 && has_lost_entries,
         }
     }
@@ -58,7 +58,7 @@ struct Report {
 }
 
 impl Reports {
-    pub(super) fn hear(&mut self, message: &Message, tick: u64) {
+    pub(super) fn record_report(&mut self, message: &Message, tick: u64) {
         let from = NodeId(message.from);
         if let Some(lack) = Lack::reported_in(message)
             && (self.0.len() < 2 * MEMBERS_MAX || self.0.contains_key(&from))
@@ -121,7 +121,7 @@ impl Replica {
         }
     }
 
-    pub fn repairs(&self) -> Repairs {
+    pub fn repair_status(&self) -> Repairs {
         let reports = self.reports.0.iter().filter(|_| self.engine.is_leader());
         let followers = reports.map(|(node, report)| (*node, report.lack)).collect();
         Repairs {

@@ -13,7 +13,7 @@ use std::time::Duration;
 use raft::eraftpb::{Entry, EntryType};
 
 use super::input::AppliedEntry;
-use super::leases::ticks;
+use super::leases::ttl_in_ticks;
 use crate::command::LogCommand;
 
 /// Time after which a session may be expired. Clients send keep-alives three times as often.
@@ -45,7 +45,7 @@ impl SessionExpiry {
             .map(|limits| limits.silent_since())
             .find(|revision| *revision > 0);
         SessionExpiry {
-            interval: ticks(SILENCE_MS / MARKS, tick),
+            interval: ttl_in_ticks(SILENCE_MS / MARKS, tick),
             marks: VecDeque::new(),
             inherited: inherited.unwrap_or(0),
             is_near_limit: true,
@@ -53,7 +53,7 @@ impl SessionExpiry {
     }
 
     /// Records the revision of entries that were just applied.
-    pub(super) fn applied(&mut self, entries: &[AppliedEntry], now: u64) {
+    pub(super) fn on_applied(&mut self, entries: &[AppliedEntry], now: u64) {
         let (last_tick, last_revision) = self.marks.back().copied().unwrap_or_default();
         if now - last_tick < self.interval {
             return;
@@ -69,7 +69,7 @@ impl SessionExpiry {
     }
 
     /// The last revision that is old enough for sessions idle since then to expire; 0 if there is none.
-    pub(super) fn since(&self, now: u64) -> u64 {
+    pub(super) fn expiry_revision(&self, now: u64) -> u64 {
         let past = self.marks.iter().rev().find(|(tick, _)| self.is_past(*tick, now));
         past.map_or(0, |(_, revision)| *revision).max(self.inherited)
     }
@@ -90,8 +90,8 @@ mod tests {
         let mut expiry = SessionExpiry::new(Duration::from_millis(100), &[]);
         for tick in 0..3_000_u64 {
             let outcome = Outcome { revision: tick, ..Outcome::default() };
-            expiry.applied(&[AppliedEntry { index: LogIndex(1), term: Term(1), outcome }], tick);
-            let since = expiry.since(tick);
+            expiry.on_applied(&[AppliedEntry { index: LogIndex(1), term: Term(1), outcome }], tick);
+            let since = expiry.expiry_revision(tick);
             assert!(since <= tick.saturating_sub(600), "{since} is not long past at {tick}");
             assert!(since + 700 >= tick, "{since} is known too late at {tick}");
             assert!(expiry.marks.len() as u64 <= MARKS + 2);

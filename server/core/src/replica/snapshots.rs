@@ -66,7 +66,7 @@ impl Snapshots {
     }
 
     /// Asks for a snapshot soon, even if there is one of the current state.
-    pub(super) fn want(&mut self) {
+    pub(super) fn request_soon(&mut self) {
         self.wanted = true;
     }
 
@@ -76,7 +76,7 @@ impl Snapshots {
     }
 
     /// Should a snapshot be taken now? Returns true once per snapshot.
-    pub(super) fn take(&mut self, engine: &Engine, applied: LogIndex, ticks: u64) -> bool {
+    pub(super) fn start_if_due(&mut self, engine: &Engine, applied: LogIndex, ticks: u64) -> bool {
         self.wanted |= engine.take_snapshot_wanted();
         if self.taking || ticks < self.not_before || engine.is_installing() {
             return false;
@@ -93,7 +93,7 @@ impl Snapshots {
     }
 
     /// Compacts the log behind a new snapshot, and answers the requests for it.
-    pub(super) fn taken(
+    pub(super) fn on_taken(
         &mut self,
         engine: &mut Engine,
         position: LogPosition,
@@ -112,7 +112,7 @@ impl Snapshots {
     }
 
     /// Records a failure, and answers the requests for the snapshot.
-    pub(super) fn failed(&mut self, ticks: u64) -> Vec<(RequestId, Reply)> {
+    pub(super) fn on_failed(&mut self, ticks: u64) -> Vec<(RequestId, Reply)> {
         self.taking = false;
         self.not_before = ticks.saturating_add(RETRY_TICKS);
         let reply = Reply::Rejected(Rejection::SnapshotFailed);
@@ -120,13 +120,13 @@ impl Snapshots {
     }
 
     /// Records that a leader's snapshot was installed.
-    pub(super) fn installed(&mut self, position: LogPosition) {
+    pub(super) fn on_installed(&mut self, position: LogPosition) {
         self.newest = position.index;
         self.bytes = 0;
     }
 
     /// Records that a snapshot is being sent to a follower.
-    pub(super) fn leaves(&mut self, to: NodeId, position: LogPosition) {
+    pub(super) fn on_sending(&mut self, to: NodeId, position: LogPosition) {
         self.catching_up.insert(to, position.index);
     }
 

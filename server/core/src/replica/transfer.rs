@@ -26,7 +26,7 @@ pub(super) struct Transfer {
 }
 
 impl Transfer {
-    /// Starts a transfer to `to`, which must have been checked by [`candidate`].
+    /// Starts a transfer to `to`, which must have been checked by [`choose_transferee`].
     pub(super) fn start(
         &mut self,
         engine: &mut Engine,
@@ -43,7 +43,11 @@ impl Transfer {
     }
 
     /// The answer, once the transfer has succeeded or failed.
-    pub(super) fn settle(&mut self, engine: &Engine, ticks: u64) -> Option<(RequestId, Reply)> {
+    pub(super) fn answer_if_finished(
+        &mut self,
+        engine: &Engine,
+        ticks: u64,
+    ) -> Option<(RequestId, Reply)> {
         let Pending { request, to, deadline } = self.pending?;
         let id = engine.id();
         let reply = match engine.leader() {
@@ -61,7 +65,7 @@ impl Transfer {
 }
 
 /// The next leader: the requested one, or the active voter with the longest log.
-pub(super) fn candidate(
+pub(super) fn choose_transferee(
     engine: &Engine,
     to: Option<NodeId>,
     is_active: impl Fn(NodeId) -> bool,

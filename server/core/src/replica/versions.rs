@@ -47,7 +47,7 @@ impl Replica {
 
 impl Versions {
     /// Adds the version to a message.
-    pub(super) fn sign(&self, message: &mut Message) {
+    pub(super) fn add_to_message(&self, message: &mut Message) {
         match message.get_msg_type() {
             MessageType::MsgAppendResponse | MessageType::MsgHeartbeatResponse => {
                 message.priority = self.own.into();
@@ -60,7 +60,7 @@ impl Versions {
     }
 
     /// Reads the version in a message of another replica.
-    pub(super) fn hear(&mut self, message: &Message) {
+    pub(super) fn record_peer_version(&mut self, message: &Message) {
         let version = u32::try_from(message.priority).unwrap_or(0);
         match message.get_msg_type() {
             MessageType::MsgAppendResponse | MessageType::MsgHeartbeatResponse => {
@@ -79,7 +79,7 @@ impl Versions {
     }
 
     /// The version that all members understand, as far as a leader knows.
-    pub(super) fn common(&mut self, engine: &Engine) -> u32 {
+    pub(super) fn common_version(&mut self, engine: &Engine) -> u32 {
         if engine.is_leader() {
             // Members that this leader has not heard from were heard by the last one.
             let of = |member: NodeId| {

@@ -20,7 +20,7 @@ pub struct LedGroup {
 /// is a more urgent problem.
 ///
 /// If all nodes see the same, at most one of them hands a group over.
-pub fn handover(node: NodeId, groups: &[LedGroup]) -> Option<(GroupId, NodeId)> {
+pub fn choose_handover(node: NodeId, groups: &[LedGroup]) -> Option<(GroupId, NodeId)> {
     let mut leads: BTreeMap<NodeId, usize> = BTreeMap::new();
     for group in groups {
         for voter in &group.voters {
@@ -55,7 +55,7 @@ mod tests {
     }
 
     fn of(node: u64, leaders: &[u64]) -> Option<(u32, u64)> {
-        handover(NodeId(node), &groups(leaders, 3)).map(|(group, to)| (group.0, to.0))
+        choose_handover(NodeId(node), &groups(leaders, 3)).map(|(group, to)| (group.0, to.0))
     }
 
     #[test]
@@ -75,7 +75,7 @@ mod tests {
         groups[0].voters.truncate(1);
         groups[1].voters.truncate(2);
         groups[2].voters.truncate(1);
-        assert_eq!(handover(NodeId(1), &groups), Some((GroupId(1), NodeId(2))));
+        assert_eq!(choose_handover(NodeId(1), &groups), Some((GroupId(1), NodeId(2))));
     }
 
     proptest! {
@@ -84,7 +84,7 @@ mod tests {
             for _ in 0..leaders.len() {
                 let all = groups(&leaders, 5);
                 let acts: Vec<_> =
-                    (1..=5).filter_map(|node| handover(NodeId(node), &all)).collect();
+                    (1..=5).filter_map(|node| choose_handover(NodeId(node), &all)).collect();
                 prop_assert!(acts.len() <= 1);
                 for (group, to) in acts {
                     leaders[group.0 as usize] = to.0;

@@ -7,7 +7,7 @@ use prost::Message;
 use crate::types::{GroupId, NodeId};
 
 use super::migration::{Migration, MigrationStage};
-use super::placement::{Placement, REPLICAS_MAX, place};
+use super::placement::{Placement, REPLICAS_MAX, place_replicas};
 use super::ring::VNODES;
 
 /// Version of the encoding.
@@ -81,9 +81,9 @@ pub enum ShardMapError {
 
 impl ShardMap {
     /// The map of a new cluster: `shards` groups, numbered from 0, spread over all nodes.
-    pub fn first(nodes: &BTreeSet<NodeId>, shards: u32) -> ShardMap {
+    pub fn initial(nodes: &BTreeSet<NodeId>, shards: u32) -> ShardMap {
         let groups = (0..shards).map(GroupId).collect();
-        let placement = place(&Placement::new(), nodes, &groups, REPLICAS_MAX);
+        let placement = place_replicas(&Placement::new(), nodes, &groups, REPLICAS_MAX);
         let group = |(id, members): (GroupId, Vec<NodeId>)| ShardGroup {
             id: id.0,
             members: members.into_iter().map(|node| node.0).collect(),
@@ -181,7 +181,7 @@ mod tests {
     }
 
     fn map() -> ShardMap {
-        ShardMap::first(&(1..=3).map(NodeId).collect(), 2)
+        ShardMap::initial(&(1..=3).map(NodeId).collect(), 2)
     }
 
     #[test]

@@ -21,7 +21,7 @@ use prost::Message;
 
 use super::map::{SHARDS_MAX, ShardGroup, ShardMap};
 use super::ownership::union;
-use super::placement::{Placement, REPLICAS_MAX, place};
+use super::placement::{Placement, REPLICAS_MAX, place_replicas};
 use super::ring::{NoGroups, Ring, Segment};
 use crate::types::{GroupId, NodeId};
 
@@ -91,7 +91,7 @@ pub enum AddGroupError {
 impl ShardMap {
     /// The map with which the addition of a group begins, on these nodes. The members of the other
     /// groups are where `placement` says.
-    pub fn begin(
+    pub fn with_migration_started(
         &self,
         placement: &Placement,
         nodes: &BTreeSet<NodeId>,
@@ -106,7 +106,7 @@ impl ShardMap {
         let known = self.groups.iter().map(|group| group.id).chain(self.abandoned.iter().copied());
         let id = known.max().map_or(0, |last| last + 1);
         let groups = self.groups.iter().map(|it| it.id).chain([id]).map(GroupId).collect();
-        let mut placed = place(placement, nodes, &groups, REPLICAS_MAX);
+        let mut placed = place_replicas(placement, nodes, &groups, REPLICAS_MAX);
         let members = placed.remove(&GroupId(id)).unwrap_or_default();
         let group = ShardGroup {
             id,
@@ -124,7 +124,7 @@ impl ShardMap {
     }
 
     /// The map with the migration at another stage.
-    pub fn at(&self, stage: MigrationStage) -> ShardMap {
+    pub fn with_stage(&self, stage: MigrationStage) -> ShardMap {
         let mut next = self.next();
         if let Some(migration) = &mut next.migration {
             migration.stage = stage as i32;
@@ -133,7 +133,7 @@ impl ShardMap {
     }
 
     /// The map after the source group `from` has moved all its leaving keys.
-    pub fn moved(&self, from: GroupId, keys: u64) -> ShardMap {
+    pub fn with_source_moved(&self, from: GroupId, keys: u64) -> ShardMap {
         let mut next = self.next();
         if let Some(migration) = &mut next.migration {
             migration.moved.push(from.0);
@@ -162,7 +162,7 @@ impl ShardMap {
             MigrationStage::Creating => Some(self.abandon()),
             // Older versions let a source refuse its keys from the beginning.
             MigrationStage::Moving if migration.handing_over || migration.moved.is_empty() => {
-                Some(self.at(MigrationStage::Returning))
+                Some(self.with_stage(MigrationStage::Returning))
             }
             MigrationStage::Moving | MigrationStage::Forgetting | MigrationStage::Returning => None,
         }
@@ -170,8 +170,8 @@ impl ShardMap {
 
     /// The map after the keys have returned. If the new group has keys of other sources, it is
     /// tried again.
-    pub fn returned(&self) -> ShardMap {
-        let mut next = self.at(MigrationStage::Moving);
+    pub fn with_keys_returned(&self) -> ShardMap {
+        let mut next = self.with_stage(MigrationStage::Moving);
         match &mut next.migration {
             Some(migration) if !migration.moved.is_empty() => migration.handing_over = false,
             _ => return self.abandon(),
@@ -186,7 +186,7 @@ impl ShardMap {
     }
 
     /// The map after the migration.
-    pub fn complete(&self) -> ShardMap {
+    pub fn with_migration_complete(&self) -> ShardMap {
         let mut next = self.next();
         if let Some(migration) = next.migration.take() {
             next.groups.extend(migration.group);
@@ -274,8 +274,9 @@ mod tests {
     }
 
     fn begun(shards: u32) -> ShardMap {
-        let map = ShardMap::first(&nodes(), shards);
-        map.begin(&Placement::new(), &nodes(), |node| format!("host:{node}")).unwrap()
+        let map = ShardMap::initial(&nodes(), shards);
+        map.with_migration_started(&Placement::new(), &nodes(), |node| format!("host:{node}"))
+            .unwrap()
     }
 
     #[test]
@@ -286,12 +287,12 @@ mod tests {
         let group = migration.group.unwrap();
         assert_eq!(group.members, [1, 2, 3]);
         assert_eq!(group.addresses[&2], "host:2");
-        let moving = map.at(MigrationStage::Moving);
-        let moved = moving.moved(GroupId(0), 7).moved(GroupId(1), 5);
+        let moving = map.with_stage(MigrationStage::Moving);
+        let moved = moving.with_source_moved(GroupId(0), 7).with_source_moved(GroupId(1), 5);
         assert_eq!(ShardMap::decode_map(&moved.encode_map()).unwrap(), moved);
         let migration = moved.migration.clone().unwrap();
         assert_eq!((migration.moved, migration.keys), (vec![0, 1], 12));
-        let complete = moved.at(MigrationStage::Forgetting).complete();
+        let complete = moved.with_stage(MigrationStage::Forgetting).with_migration_complete();
         assert_eq!((complete.version, &complete.migration), (7, &None));
         assert_eq!(complete.ring().unwrap(), map.next_ring().unwrap());
         let ids: Vec<u32> = complete.groups.iter().map(|it| it.id).collect();
@@ -302,7 +303,7 @@ mod tests {
     fn a_group_is_abandoned_unless_it_has_keys() {
         let added = |map: &ShardMap| map.migration.as_ref().map(|it| it.group_id().0);
         let begun = begun(2);
-        let moving = begun.at(MigrationStage::Moving);
+        let moving = begun.with_stage(MigrationStage::Moving);
         let handing_over = moving.hand_over();
         let migration = handing_over.migration.clone().unwrap();
         assert!(migration.handing_over && migration.id == moving.version);
@@ -312,19 +313,21 @@ mod tests {
             let returning = before.give_back().unwrap();
             assert_eq!(returning.give_back(), None);
             assert_eq!(ShardMap::decode_map(&returning.encode_map()).unwrap(), returning);
-            let after = returning.returned();
+            let after = returning.with_keys_returned();
             assert_eq!((added(&after), &after.abandoned[..]), (None, &[2][..]));
         }
-        let abandoned = handing_over.give_back().unwrap().returned();
+        let abandoned = handing_over.give_back().unwrap().with_keys_returned();
         // Its id is not reused.
-        let again = abandoned.begin(&Placement::new(), &nodes(), |_| String::new()).unwrap();
+        let again = abandoned
+            .with_migration_started(&Placement::new(), &nodes(), |_| String::new())
+            .unwrap();
         assert_eq!(added(&again), Some(3));
 
         // With keys of one group there is no way back for the other ones' but to try again.
-        let half = handing_over.moved(GroupId(0), 7);
+        let half = handing_over.with_source_moved(GroupId(0), 7);
         assert_eq!(half.give_back(), None);
         assert_eq!(half.handed_over().unwrap(), union(&half.sources().unwrap()[0].leaving, &[]));
-        let again = half.hand_over().give_back().unwrap().returned();
+        let again = half.hand_over().give_back().unwrap().with_keys_returned();
         let migration = again.migration.clone().unwrap();
         assert_eq!((migration.stage(), migration.handing_over), (MigrationStage::Moving, false));
         assert!(
@@ -335,11 +338,12 @@ mod tests {
     #[test]
     fn one_group_is_added_at_a_time_and_not_too_many() {
         let begin = |map: &ShardMap| {
-            map.begin(&Placement::new(), &nodes(), |_| String::new()).map(|it| it.version)
+            map.with_migration_started(&Placement::new(), &nodes(), |_| String::new())
+                .map(|it| it.version)
         };
         assert_eq!(begin(&begun(2)), Err(AddGroupError::UnderWay { group: 2 }));
-        assert_eq!(begin(&ShardMap::first(&nodes(), SHARDS_MAX)), Err(AddGroupError::TooMany));
-        assert_eq!(begin(&ShardMap::first(&nodes(), SHARDS_MAX - 1)), Ok(2));
+        assert_eq!(begin(&ShardMap::initial(&nodes(), SHARDS_MAX)), Err(AddGroupError::TooMany));
+        assert_eq!(begin(&ShardMap::initial(&nodes(), SHARDS_MAX - 1)), Ok(2));
     }
 
     #[test]
@@ -356,6 +360,6 @@ mod tests {
             assert_eq!(super::super::union(&source.keep, &source.leaving), had);
             assert_eq!(super::super::intersection(&source.keep, &source.leaving), []);
         }
-        assert_eq!(ShardMap::first(&nodes(), 3).sources().unwrap(), []);
+        assert_eq!(ShardMap::initial(&nodes(), 3).sources().unwrap(), []);
     }
 }

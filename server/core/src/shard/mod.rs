@@ -23,11 +23,11 @@ mod placement;
 mod ring;
 mod shards;
 
-pub use leaders::{LedGroup, handover};
+pub use leaders::{LedGroup, choose_handover};
 pub use map::{SHARDS_MAX, ShardGroup, ShardMap, ShardMapError};
 pub use migration::{AddGroupError, Migration, MigrationStage, Source};
 pub use ownership::{Ownership, Sharding, intersection, union};
-pub use placement::{Placement, REPLICAS_MAX, first_leader, place};
+pub use placement::{Placement, REPLICAS_MAX, first_leader, place_replicas};
 pub use ring::mix;
 pub use ring::{Move, NoGroups, Ring, Segment, position};
 pub use shards::{Shards, SpansGroups};

@@ -15,7 +15,7 @@ pub type Placement = BTreeMap<GroupId, Vec<NodeId>>;
 /// Each group gets `replicas_max` members, or as many as there are nodes. The numbers of replicas
 /// of two nodes differ by at most one. A member is moved only if its node is gone, its group has
 /// too many members, or its node has at least two replicas more than another one.
-pub fn place(
+pub fn place_replicas(
     previous: &Placement,
     nodes: &BTreeSet<NodeId>,
     groups: &BTreeSet<GroupId>,
@@ -118,7 +118,7 @@ mod tests {
     }
 
     fn fresh(nodes: &BTreeSet<NodeId>, count: u32, replicas_max: usize) -> Placement {
-        place(&Placement::new(), nodes, &groups(count), replicas_max)
+        place_replicas(&Placement::new(), nodes, &groups(count), replicas_max)
     }
 
     fn load(placement: &Placement, node: NodeId) -> usize {
@@ -174,7 +174,7 @@ mod tests {
             }
             let loads = || nodes.iter().map(|node| load(&placement, *node));
             prop_assert!(loads().max() <= loads().min().map(|least| least + 1));
-            prop_assert_eq!(&place(&placement, &nodes, &groups(count), replicas_max), &placement);
+            prop_assert_eq!(&place_replicas(&placement, &nodes, &groups(count), replicas_max), &placement);
         }
 
         #[test]
@@ -185,7 +185,7 @@ mod tests {
             let old_nodes = nodes(ids.iter().copied());
             let old = fresh(&old_nodes, count, REPLICAS_MAX);
             let grown = nodes(ids.iter().copied().chain([100]));
-            let new = place(&old, &grown, &groups(count), REPLICAS_MAX);
+            let new = place_replicas(&old, &grown, &groups(count), REPLICAS_MAX);
             let new_replicas: Vec<_> =
                 replicas(&new).difference(&replicas(&old)).copied().collect();
             prop_assert!(new_replicas.iter().all(|(_, node)| *node == NodeId(100)));
@@ -202,7 +202,7 @@ mod tests {
             let old = fresh(&old_nodes, count, REPLICAS_MAX);
             let lost = NodeId(*ids.first().unwrap());
             let left = nodes(ids.iter().copied().skip(1));
-            let new = place(&old, &left, &groups(count), REPLICAS_MAX);
+            let new = place_replicas(&old, &left, &groups(count), REPLICAS_MAX);
             let (before, after) = (replicas(&old), replicas(&new));
             let moved = after.difference(&before).count();
             let had = load(&old, lost);

@@ -84,7 +84,7 @@ impl Shards {
         keys: impl IntoIterator<Item = &'a [u8]>,
     ) -> Result<GroupId, SpansGroups> {
         let mut groups = keys.into_iter().map(|key| self.group_of(key));
-        let Some(first) = groups.next() else { return Ok(self.first()) };
+        let Some(first) = groups.next() else { return Ok(self.first_group()) };
         match groups.find(|group| *group != first) {
             None => Ok(first),
             Some(other) => Err(SpansGroups { first, other }),
@@ -109,7 +109,7 @@ impl Shards {
     }
 
     /// The group that is being created, which has no keys or sessions yet.
-    pub fn creating(&self) -> Option<GroupId> {
+    pub fn group_being_created(&self) -> Option<GroupId> {
         let migration = self.map.migration.as_ref().filter(|_| self.moving.is_none());
         migration.map(Migration::group_id)
     }
@@ -121,7 +121,7 @@ impl Shards {
 
     /// The share of all positions that a group has, in millionths. A group that is being added has
     /// the positions that its sources have handed over.
-    pub fn share(&self, group: GroupId) -> u32 {
+    pub fn share_in_millionths(&self, group: GroupId) -> u32 {
         let length = |segment: &Segment| u128::from(segment.last - segment.first) + 1;
         let positions: u128 = self.segments(group).iter().map(length).sum();
         // At most a million.
@@ -129,7 +129,7 @@ impl Shards {
     }
 
     /// The group with the least id.
-    pub fn first(&self) -> GroupId {
+    pub fn first_group(&self) -> GroupId {
         // A ring is not made without groups.
         GroupId(self.map.groups[0].id)
     }
@@ -146,7 +146,7 @@ mod tests {
     use super::*;
 
     fn shards(count: u32) -> Shards {
-        Shards::new(ShardMap::first(&(1..=3).map(NodeId).collect(), count)).unwrap()
+        Shards::new(ShardMap::initial(&(1..=3).map(NodeId).collect(), count)).unwrap()
     }
 
     #[test]
@@ -169,20 +169,26 @@ mod tests {
     #[test]
     fn keys_go_to_the_new_group_once_their_old_one_gave_them_away() {
         let nodes = (1..=3).map(NodeId).collect();
-        let map = ShardMap::first(&nodes, 2);
-        let begun = map.begin(&Placement::new(), &nodes, |_| String::new()).unwrap();
+        let map = ShardMap::initial(&nodes, 2);
+        let begun =
+            map.with_migration_started(&Placement::new(), &nodes, |_| String::new()).unwrap();
         let keys: Vec<String> = (0..300).map(|index| index.to_string()).collect();
         let route = |map: &ShardMap| -> Vec<u32> {
             let shards = Shards::new(map.clone()).unwrap();
             keys.iter().map(|key| shards.group_of(key.as_bytes()).0).collect()
         };
-        let (old, moving) = (route(&map), begun.at(MigrationStage::Moving));
+        let (old, moving) = (route(&map), begun.with_stage(MigrationStage::Moving));
         assert_eq!(route(&begun), old);
         assert_eq!(route(&moving), old);
         let all = |map: &ShardMap| Shards::new(map.clone()).unwrap().groups().count();
         assert_eq!((all(&begun), all(&moving)), (2, 3));
-        let half = route(&moving.moved(GroupId(1), 0));
-        let whole = route(&moving.moved(GroupId(1), 0).moved(GroupId(0), 0).complete());
+        let half = route(&moving.with_source_moved(GroupId(1), 0));
+        let whole = route(
+            &moving
+                .with_source_moved(GroupId(1), 0)
+                .with_source_moved(GroupId(0), 0)
+                .with_migration_complete(),
+        );
         assert!(whole.contains(&2));
         for ((old, half), whole) in old.iter().zip(&half).zip(&whole) {
             let expected = if *old == 1 { whole } else { old };
@@ -193,12 +199,13 @@ mod tests {
     #[test]
     fn a_key_lies_in_the_segments_of_its_group_alone_at_every_stage() {
         let nodes = (1..=3).map(NodeId).collect();
-        let first = ShardMap::first(&nodes, 2);
-        let begun = first.begin(&Placement::new(), &nodes, |_| String::new()).unwrap();
-        let moving = begun.at(MigrationStage::Moving);
-        let half = moving.moved(GroupId(0), 0);
-        let moved = half.moved(GroupId(1), 0);
-        for map in [moved.complete(), first, begun, moving, half, moved] {
+        let first = ShardMap::initial(&nodes, 2);
+        let begun =
+            first.with_migration_started(&Placement::new(), &nodes, |_| String::new()).unwrap();
+        let moving = begun.with_stage(MigrationStage::Moving);
+        let half = moving.with_source_moved(GroupId(0), 0);
+        let moved = half.with_source_moved(GroupId(1), 0);
+        for map in [moved.with_migration_complete(), first, begun, moving, half, moved] {
             let shards = Shards::new(map).unwrap();
             for group in shards.groups() {
                 let segments = shards.segments(group);

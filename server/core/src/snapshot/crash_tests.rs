@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
-use super::files::{Files, names};
+use super::files::{Files, list_names};
 use super::fuse::Fuse;
 use super::retained::SNAPSHOTS_RETAINED;
 use super::tests::{
@@ -55,7 +55,7 @@ fn prepare(path: &Path) {
 }
 
 fn only_known_names(path: &Path, state: u64) {
-    for name in names(path).unwrap() {
+    for name in list_names(path).unwrap() {
         let known = ["CURRENT", "snapshots", "incoming"].contains(&name.as_str());
         assert!(known || name == state.to_string(), "{name} was left over");
     }
@@ -123,7 +123,7 @@ fn a_snapshot_that_ends_anywhere_is_complete_or_not_there() {
         assert!(expected.contains(&indexes.as_slice()), "{indexes:?}");
         assert!(!done || indexes == [8, 7]);
         only_known_names(path, 1);
-        let on_disk = names(&path.join("snapshots")).unwrap();
+        let on_disk = list_names(&path.join("snapshots")).unwrap();
         assert!(on_disk.len() <= found.len() + 1, "{on_disk:?}");
         *seen.entry(indexes).or_insert(0) += 1;
     });

@@ -20,7 +20,8 @@ use crate::types::{LogIndex, Term};
 
 use super::error::io;
 use super::files::{
-    CheckedSide, Files, SnapshotToCheck, UNFINISHED, measure, names, read_if_there, with_end,
+    CheckedSide, Files, SnapshotToCheck, UNFINISHED, list_names, read_if_there, size_and_checksum,
+    with_end,
 };
 use super::{FilePosition, SnapshotError, SnapshotFile, SnapshotMeta, SnapshotSource};
 
@@ -117,8 +118,8 @@ impl FileSnapshot {
     fn measure_files(&self) -> Result<SnapshotMeta, SnapshotError> {
         let directory = self.directory.join(FILES);
         let mut files = Vec::new();
-        for name in names(&directory)? {
-            let (bytes, crc32c) = measure(&directory.join(&name))?;
+        for name in list_names(&directory)? {
+            let (bytes, crc32c) = size_and_checksum(&directory.join(&name))?;
             files.push(SnapshotFile { name, bytes, crc32c });
         }
         // Later damage shows in the checksums.

@@ -171,11 +171,11 @@ impl Files {
             return;
         }
         let files = self.clone();
-        self.later(move || files.discard(&old));
+        self.remove_in_background(move || files.discard(&old));
     }
 
     /// Removes files in the background.
-    pub(super) fn later(&self, remove: impl FnOnce() + Send + 'static) {
+    pub(super) fn remove_in_background(&self, remove: impl FnOnce() + Send + 'static) {
         if self.is_stepped() {
             remove();
         } else if let Err(error) = thread::Builder::new().name("remove".into()).spawn(remove) {
@@ -195,7 +195,7 @@ impl Files {
 
     #[cfg(test)]
     fn step(&self, step: Step<'_>) -> io::Result<()> {
-        self.fuse.as_ref().map_or(Ok(()), |fuse| fuse.burn(step))
+        self.fuse.as_ref().map_or(Ok(()), |fuse| fuse.count_step_or_fail(step))
     }
 
     #[cfg(not(test))]
@@ -205,7 +205,7 @@ impl Files {
 }
 
 /// The names in a directory, in order; none if it does not exist.
-pub(super) fn names(directory: &Path) -> Result<Vec<String>, SnapshotError> {
+pub(super) fn list_names(directory: &Path) -> Result<Vec<String>, SnapshotError> {
     let list = match fs::read_dir(directory) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         list => list.map_err(io("list", directory))?,
@@ -233,7 +233,7 @@ pub(super) fn read_if_there(path: &Path) -> Result<Option<Vec<u8>>, SnapshotErro
 }
 
 /// Size and CRC-32C of a file.
-pub(super) fn measure(path: &Path) -> Result<(u64, u32), SnapshotError> {
+pub(super) fn size_and_checksum(path: &Path) -> Result<(u64, u32), SnapshotError> {
     const BUFFER_BYTES: usize = 1 << 20;
     let mut file = File::open(path).map_err(io("open", path))?;
     let mut buffer = vec![0; BUFFER_BYTES];

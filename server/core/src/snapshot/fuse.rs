@@ -41,7 +41,7 @@ impl Fuse {
         !self.0.lock().unwrap().blown
     }
 
-    pub(super) fn burn(&self, step: Step<'_>) -> io::Result<()> {
+    pub(super) fn count_step_or_fail(&self, step: Step<'_>) -> io::Result<()> {
         let mut state = self.0.lock().unwrap();
         if state.steps_left > 0 {
             state.steps_left -= 1;

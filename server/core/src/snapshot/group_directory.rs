@@ -29,7 +29,7 @@ use crate::types::{LogIndex, Term};
 #[cfg(feature = "rocksdb")]
 pub(crate) use self::copies::FileUse;
 use super::file_snapshot::FileSnapshot;
-use super::files::{Files, REMOVED, UNFINISHED, names, read_if_there};
+use super::files::{Files, REMOVED, UNFINISHED, list_names, read_if_there};
 use super::retained::Retained;
 use super::sealed::{Kind, seal, unseal};
 use super::staging::FileStaging;
@@ -117,7 +117,7 @@ impl OldState {
 
     /// Closes the state and removes it, in the background.
     pub(crate) fn remove_with(self, state: impl Send + 'static) {
-        self.files.clone().later(move || {
+        self.files.clone().remove_in_background(move || {
             drop(state);
             self.files.discard(&self.path);
         });
@@ -148,7 +148,7 @@ impl GroupDirectory {
     ) -> Result<GroupDirectory, SnapshotError> {
         files.create_directory(path)?;
         let current = read_or_create(&files, path)?;
-        for name in names(path)? {
+        for name in list_names(path)? {
             let foreign_state = name.parse::<u64>().is_ok_and(|it| it != current.directory);
             let left_over = foreign_state || name.ends_with(UNFINISHED) || name.ends_with(REMOVED);
             if left_over {
@@ -196,7 +196,7 @@ impl GroupDirectory {
 
     /// Sets how many snapshots are retained; the default is [`super::SNAPSHOTS_RETAINED`].
     pub fn keep_snapshots(&mut self, count: usize) {
-        let surplus = lock(&self.kept).snapshots.keep(count);
+        let surplus = lock(&self.kept).snapshots.set_limit(count);
         surplus.iter().for_each(|snapshot| snapshot.retire());
     }
 
@@ -208,7 +208,7 @@ impl GroupDirectory {
     }
 
     /// A handle that takes a snapshot later.
-    pub fn taker(&self) -> SnapshotTaker {
+    pub fn snapshot_taker(&self) -> SnapshotTaker {
         let kept = lock(&self.kept);
         let damaged = kept.snapshots.newest_first().filter(|snapshot| snapshot.is_damaged());
         SnapshotTaker {
@@ -234,7 +234,8 @@ impl GroupDirectory {
         {
             return Ok(newest);
         }
-        let kept = self.taker().take(|to| checkpoint(to).map(|()| (position, configuration)))?;
+        let kept =
+            self.snapshot_taker().take(|to| checkpoint(to).map(|()| (position, configuration)))?;
         Ok(kept.into_iter().next().expect("the one that was taken is kept"))
     }
 
@@ -336,7 +337,7 @@ fn read_current(directory: &Path) -> Result<Option<Current>, SnapshotError> {
     let path = directory.join(CURRENT);
     let Some(bytes) = read_if_there(&path)? else {
         // CURRENT is written before any state, so a state without it means damage.
-        if names(directory)?.iter().any(|name| name.parse::<u64>().is_ok()) {
+        if list_names(directory)?.iter().any(|name| name.parse::<u64>().is_ok()) {
             let reason = format!("{} is missing, but there is a state", path.display());
             return Err(SnapshotError::Corrupt(reason));
         }
@@ -368,7 +369,7 @@ fn open_snapshots(
     installed: Option<LogPosition>,
 ) -> Result<Retained<FileSnapshot>, SnapshotError> {
     let mut found = Vec::new();
-    for name in names(directory)? {
+    for name in list_names(directory)? {
         let path = directory.join(name);
         match FileSnapshot::open(files, path.clone())? {
             Some(snapshot) if Some(snapshot.position()) >= installed => found.push(snapshot),

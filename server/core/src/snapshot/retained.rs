@@ -16,11 +16,11 @@ impl<S: ?Sized> Retained<S> {
     /// Adds the newest one, and returns those that are not kept any more.
     pub(crate) fn add(&mut self, newest: Arc<S>) -> Vec<Arc<S>> {
         self.snapshots.push(newest);
-        self.keep(self.max)
+        self.set_limit(self.max)
     }
 
     /// Sets how many snapshots are retained, but at least one. Returns those that are dropped.
-    pub(crate) fn keep(&mut self, max: usize) -> Vec<Arc<S>> {
+    pub(crate) fn set_limit(&mut self, max: usize) -> Vec<Arc<S>> {
         self.max = max.max(1);
         let surplus = self.snapshots.len().saturating_sub(self.max);
         self.snapshots.drain(..surplus).collect()

@@ -23,7 +23,7 @@ use crate::log_store::LogPosition;
 use crate::removal::{self, RemovalReason};
 
 use super::error::io;
-use super::files::{CheckedSide, Files, SnapshotToCheck, measure, read_if_there};
+use super::files::{CheckedSide, Files, SnapshotToCheck, read_if_there, size_and_checksum};
 use super::source::{Lease, check_order};
 use super::{FilePosition, ReceivedSnapshot, SnapshotError, SnapshotLimits, SnapshotMeta};
 use super::{SnapshotSink, SnapshotStaging};
@@ -174,7 +174,7 @@ impl FileSink {
             if file.bytes == 0 {
                 removal::create_unfinished(&path).map_err(io("create", &path))?;
             }
-            if measure(&path)? != (file.bytes, file.crc32c) {
+            if size_and_checksum(&path)? != (file.bytes, file.crc32c) {
                 let reason = format!("file {} has a wrong checksum", file.name);
                 return Err(SnapshotError::Corrupt(reason));
             }

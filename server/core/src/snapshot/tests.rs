@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use super::files::{UNFINISHED, names, with_end};
+use super::files::{UNFINISHED, list_names, with_end};
 use super::*;
 use crate::command::Versioned;
 use crate::log_store::LogPosition;
@@ -49,7 +49,7 @@ pub(super) fn content(directory: &Path) -> BTreeMap<String, String> {
         let content = fs::read_to_string(directory.join(&name)).unwrap();
         (name, content)
     };
-    names(directory).unwrap().into_iter().map(read).collect()
+    list_names(directory).unwrap().into_iter().map(read).collect()
 }
 
 pub(super) fn offer_of(index: u64, files: EngineFiles) -> SnapshotMeta {
@@ -191,7 +191,7 @@ fn another_offer_starts_afresh_and_takes_the_room_of_the_first() {
     let second = offer_of(10, OLD);
     let sink = staging.begin(second).unwrap();
     assert_eq!(sink.position(), FilePosition::default());
-    assert_eq!(names(&directory.path().join("incoming/files")).unwrap(), [""; 0]);
+    assert_eq!(list_names(&directory.path().join("incoming/files")).unwrap(), [""; 0]);
     drop(sink);
     let mut sink = staging.begin(first.clone()).unwrap();
     assert_eq!(sink.position(), FilePosition::default());
@@ -347,7 +347,7 @@ fn two_snapshots_are_kept_and_a_held_one_stays_readable() {
     let kept: Vec<u64> = on_disk.snapshots().iter().map(|it| it.position().index.0).collect();
     assert_eq!(kept, [9, 8]);
     assert_eq!(on_disk.snapshots()[0].configuration(), &configuration());
-    let left = names(&directory.path().join("snapshots")).unwrap();
+    let left = list_names(&directory.path().join("snapshots")).unwrap();
     assert_eq!(left, ["8-2", "9-2"], "a start removes what the last process did not");
 }
 
@@ -388,7 +388,7 @@ fn a_start_removes_unfinished_snapshots() {
     fs::write(snapshots.join("8-2/META"), "damaged").unwrap();
     fs::rename(snapshots.join("5-2"), snapshots.join("55-2")).unwrap();
     assert!(group(directory.path()).snapshots().is_empty());
-    assert_eq!(names(&snapshots).unwrap(), [""; 0]);
+    assert_eq!(list_names(&snapshots).unwrap(), [""; 0]);
 }
 
 #[test]
@@ -427,7 +427,7 @@ fn a_state_that_cannot_be_opened_is_not_installed() {
         assert_eq!(on_disk.installed_position(), None);
         assert_eq!(on_disk.snapshots().len(), 1);
     }
-    assert_eq!(names(directory.path()).unwrap(), ["1", "CURRENT", "snapshots"]);
+    assert_eq!(list_names(directory.path()).unwrap(), ["1", "CURRENT", "snapshots"]);
 }
 
 #[test]

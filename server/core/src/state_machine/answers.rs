@@ -36,7 +36,7 @@ pub(super) struct LongAnswers {
 }
 
 /// The outcome as a session stores it: without the values read, if it is too large.
-pub(super) fn remembered(outcome: Outcome) -> Outcome {
+pub(super) fn stored_outcome(outcome: Outcome) -> Outcome {
     if outcome.encoded_len() > ANSWER_BYTES_MAX { outcome.without_findings() } else { outcome }
 }
 

@@ -32,7 +32,7 @@ pub(super) fn census<S: StateStore>(
 }
 
 /// The values of these keys, up to the size of a page. Keys that do not exist are left out.
-pub(super) fn held<S: StateStore>(
+pub(super) fn read_values<S: StateStore>(
     store: &S,
     question: &HeldQuestion,
 ) -> Result<LeavingPage, StateStoreError> {

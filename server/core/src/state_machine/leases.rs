@@ -21,7 +21,7 @@ pub(super) fn revoke<S: StateStore>(
         return Ok(overlay.outcome(OutcomeKind::LeaseNotFound));
     }
     for key in overlay.lease_keys(lease)? {
-        let before = overlay.key(&key)?;
+        let before = overlay.value_of(&key)?;
         overlay.replace(key, before.as_ref(), None);
     }
     for name in overlay.lease_locks(lease)? {

@@ -13,7 +13,7 @@ pub(super) fn lock<S: StateStore>(
     if !overlay.lease_lives(lease)? {
         return Ok(overlay.outcome(OutcomeKind::LeaseNotFound));
     }
-    let (kind, holder) = match overlay.lock(&name)? {
+    let (kind, holder) = match overlay.lock_holder(&name)? {
         Some(holder) if holder.lease == lease => (OutcomeKind::Done, holder),
         Some(holder) => (OutcomeKind::Mismatch, holder),
         None => {
@@ -30,7 +30,7 @@ pub(super) fn unlock<S: StateStore>(
     overlay: &mut Overlay<'_, S>,
     Unlock { name, token }: Unlock,
 ) -> Result<Outcome, StateStoreError> {
-    match overlay.lock(&name)? {
+    match overlay.lock_holder(&name)? {
         Some(holder) if holder.token == token => {
             overlay.free_lock(name, holder.lease);
             Ok(overlay.outcome(OutcomeKind::Done))

@@ -96,7 +96,7 @@ impl<S: SnapshotStore> StateMachine<S> {
 
     /// Replaces the state by that of a snapshot; see [`SnapshotStore::install`].
     pub fn install(&mut self, received: ReceivedSnapshot) -> Result<(), StateMachineError> {
-        self.switch(|store| store.install(received))
+        self.switch_state(|store| store.install(received))
     }
 }
 
@@ -108,7 +108,7 @@ impl<S: StateStore> StateMachine<S> {
     }
 
     /// Switches to the state that `install` puts into the store.
-    pub fn switch(
+    pub fn switch_state(
         &mut self,
         install: impl FnOnce(&mut S) -> Result<(), StateStoreError>,
     ) -> Result<(), StateMachineError> {
@@ -128,13 +128,13 @@ impl<S: StateStore> StateMachine<S> {
     }
 
     /// The last applied entry.
-    pub fn applied(&self) -> LogPosition {
+    pub fn last_applied(&self) -> LogPosition {
         self.store.applied()
     }
 
     /// The revision of the current state.
     pub fn revision(&self) -> u64 {
-        self.sharding().revision(self.applied().index.0)
+        self.sharding().revision(self.last_applied().index.0)
     }
 
     /// The sharding information of the group.
@@ -199,7 +199,7 @@ impl<S: StateStore> StateMachine<S> {
     }
 
     /// The number of open sessions.
-    pub fn sessions(&self) -> usize {
+    pub fn session_count(&self) -> usize {
         self.sessions.len()
     }
 
@@ -295,14 +295,14 @@ fn apply_one<S: StateStore>(
     match sessions.admit(overlay, id, sequence)? {
         Verdict::Refused(kind) => Ok(overlay.outcome(kind)),
         Verdict::Retry(outcome) => {
-            sessions.remember(overlay, id, sequence, &outcome)?;
+            sessions.store_outcome(overlay, id, sequence, &outcome)?;
             Ok(outcome)
         }
         // Not remembered: the write may be sent to the right group.
         Verdict::New if is_elsewhere => Ok(overlay.outcome(OutcomeKind::WrongGroup)),
         Verdict::New => {
             let outcome = execute(overlay, sessions, limits, command)?;
-            sessions.remember(overlay, id, sequence, &outcome)?;
+            sessions.store_outcome(overlay, id, sequence, &outcome)?;
             Ok(outcome)
         }
     }
@@ -321,7 +321,7 @@ fn execute<S: StateStore>(
             Ok(overlay.outcome(kind))
         }
         Command::KeepSession(keep) => {
-            let is_open = sessions.keep(overlay, keep.id)?;
+            let is_open = sessions.keep_alive(overlay, keep.id)?;
             let kind = if is_open { OutcomeKind::Done } else { OutcomeKind::SessionExpired };
             Ok(overlay.outcome(kind))
         }

@@ -48,7 +48,7 @@ impl StateStore for MemoryStateStore {
         if !range.is_empty() {
             let bounds = (range.start.as_ref(), range.end.as_ref());
             for (key, versioned) in self.keys.range::<Bytes, _>(bounds) {
-                if !page.admits(key, &versioned.value) {
+                if !page.check_room_for(key, &versioned.value) {
                     break;
                 }
                 page.push(key.clone(), versioned.clone());

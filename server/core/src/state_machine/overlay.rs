@@ -84,7 +84,7 @@ impl<'s, S: StateStore> Overlay<'s, S> {
     }
 
     /// The value of a key.
-    pub(super) fn key(&self, key: &Bytes) -> Result<Option<Versioned>, StateStoreError> {
+    pub(super) fn value_of(&self, key: &Bytes) -> Result<Option<Versioned>, StateStoreError> {
         match self.changes.keys.get(key) {
             Some(changed) => Ok(changed.clone()),
             None => self.store.get(key),
@@ -92,7 +92,7 @@ impl<'s, S: StateStore> Overlay<'s, S> {
     }
 
     /// The record of a key after `value` is written to it.
-    pub(super) fn written(
+    pub(super) fn record_after_write(
         &self,
         value: Bytes,
         lease: u64,
@@ -137,7 +137,7 @@ impl<'s, S: StateStore> Overlay<'s, S> {
 
     /// Adds a key of another group with its revision and version. It is not visible before the
     /// group serves it, so there is no event.
-    pub(super) fn take_in(&mut self, key: Bytes, held: Versioned) {
+    pub(super) fn import_key(&mut self, key: Bytes, held: Versioned) {
         self.changes.keys.insert(key, Some(held));
     }
 
@@ -165,7 +165,7 @@ impl<'s, S: StateStore> Overlay<'s, S> {
     ) -> Result<Option<Versioned>, StateStoreError> {
         match staged.0.get(key) {
             Some(staged) => Ok(staged.now.clone()),
-            None => self.key(key),
+            None => self.value_of(key),
         }
     }
 
@@ -219,7 +219,7 @@ impl<'s, S: StateStore> Overlay<'s, S> {
     }
 
     /// The holder of a lock.
-    pub(super) fn lock(&self, name: &Bytes) -> Result<Option<LockHolder>, StateStoreError> {
+    pub(super) fn lock_holder(&self, name: &Bytes) -> Result<Option<LockHolder>, StateStoreError> {
         match self.changes.locks.get(name) {
             Some(changed) => Ok(*changed),
             None => self.store.lock(name),

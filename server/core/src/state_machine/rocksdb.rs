@@ -41,8 +41,8 @@ use self::write_buffers::WriteBuffer;
 use super::query::KeyRange;
 use super::rocksdb_records::{
     APPLIED, CONFIGURATION, KIND_KEY, KIND_LEASE, KIND_LEASE_KEY, KIND_LEASE_LOCK, KIND_LOCK,
-    KIND_SESSION, SHARDING, Scratch, attached_key, decode, decode_applied, decode_versioned,
-    encode_applied, number, split_versioned, versioned,
+    KIND_SESSION, SHARDING, Scratch, attached_key, decode, decode_applied, decode_id,
+    decode_versioned, encode_applied, split_versioned, versioned_from_parts,
 };
 use super::store::PageFiller;
 use super::{Changes, Lease, Page, Session, SessionHead, StateStore, StateStoreError};
@@ -226,7 +226,7 @@ impl RocksdbStateStore {
     ) -> Result<Vec<(u64, M)>, StateStoreError> {
         let mut all = Vec::new();
         self.visit(vec![kind], vec![kind + 1], |key, value| {
-            all.push((number(&key[1..], what)?, decode(value, what)?));
+            all.push((decode_id(&key[1..], what)?, decode(value, what)?));
             Ok(true)
         })?;
         Ok(all)
@@ -277,9 +277,9 @@ impl StateStore for RocksdbStateStore {
             };
             self.visit(from, to, |key, value| {
                 let (key, (header, value)) = (&key[1..], split_versioned(value)?);
-                let admitted = page.admits(key, value);
+                let admitted = page.check_room_for(key, value);
                 if admitted {
-                    page.push(Bytes::copy_from_slice(key), versioned(header, value));
+                    page.push(Bytes::copy_from_slice(key), versioned_from_parts(header, value));
                 }
                 Ok(admitted)
             })?;
@@ -301,7 +301,7 @@ impl StateStore for RocksdbStateStore {
         visit: &mut dyn FnMut(u64, SessionHead, usize),
     ) -> Result<(), StateStoreError> {
         self.visit(vec![KIND_SESSION], vec![KIND_SESSION + 1], |key, value| {
-            visit(number(&key[1..], "session")?, decode(value, "session")?, value.len());
+            visit(decode_id(&key[1..], "session")?, decode(value, "session")?, value.len());
             Ok(true)
         })
     }
@@ -345,10 +345,10 @@ impl StateStore for RocksdbStateStore {
         let mut batch = WriteBatch::default();
         let scratch = &mut self.scratch;
         for (key, versioned) in &changes.keys {
-            scratch.key(KIND_KEY, key);
+            scratch.encode_key(KIND_KEY, key);
             match versioned {
                 Some(versioned) => {
-                    scratch.versioned(versioned);
+                    scratch.encode_versioned(versioned);
                     batch.put(&scratch.key, &scratch.value);
                 }
                 None => {
@@ -377,13 +377,13 @@ impl StateStore for RocksdbStateStore {
         if !batch.is_empty() {
             self.written_bytes += batch.size_in_bytes() as u64;
         }
-        self.cluster.record(&mut batch);
+        self.cluster.add_to_batch(&mut batch);
         batch.put(APPLIED, encode_applied(changes.applied));
         let written = self.db.write_opt(batch, &self.write_options);
         let written = written.map_err(|error| engine("write the state", &error));
         written.inspect_err(|error| self.damage.note(error))?;
         for (key, versioned) in &changes.keys {
-            self.recent_keys.written(key, versioned.as_ref());
+            self.recent_keys.record_write(key, versioned.as_ref());
         }
         self.applied = changes.applied;
         if changes.configuration.is_some() {

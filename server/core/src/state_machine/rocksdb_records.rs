@@ -48,13 +48,13 @@ pub(super) struct Scratch {
 }
 
 impl Scratch {
-    pub(super) fn key(&mut self, kind: u8, key: &[u8]) {
+    pub(super) fn encode_key(&mut self, kind: u8, key: &[u8]) {
         self.key.clear();
         self.key.push(kind);
         self.key.extend_from_slice(key);
     }
 
-    pub(super) fn versioned(&mut self, versioned: &Versioned) {
+    pub(super) fn encode_versioned(&mut self, versioned: &Versioned) {
         self.value.clear();
         self.value.extend_from_slice(&versioned.revision.to_be_bytes());
         self.value.extend_from_slice(&versioned.version.to_be_bytes());
@@ -69,7 +69,7 @@ impl Scratch {
         key: &[u8],
         message: Option<&impl Message>,
     ) {
-        self.key(kind, key);
+        self.encode_key(kind, key);
         match message {
             Some(message) => {
                 self.value.clear();
@@ -97,10 +97,10 @@ pub(super) fn split_versioned(
 
 pub(super) fn decode_versioned(bytes: &[u8]) -> Result<Versioned, StateStoreError> {
     let (header, value) = split_versioned(bytes)?;
-    Ok(versioned(header, value))
+    Ok(versioned_from_parts(header, value))
 }
 
-pub(super) fn versioned(header: &[u8; VALUE_HEADER_BYTES], value: &[u8]) -> Versioned {
+pub(super) fn versioned_from_parts(header: &[u8; VALUE_HEADER_BYTES], value: &[u8]) -> Versioned {
     let (numbers, _) = header.as_chunks::<8>();
     Versioned {
         value: Bytes::copy_from_slice(value),
@@ -128,7 +128,7 @@ pub(super) fn decode_applied(bytes: &[u8]) -> Result<LogPosition, StateStoreErro
     })
 }
 
-pub(super) fn number(bytes: &[u8], what: &str) -> Result<u64, StateStoreError> {
+pub(super) fn decode_id(bytes: &[u8], what: &str) -> Result<u64, StateStoreError> {
     let bytes = bytes
         .try_into()
         .map_err(|_| StateStoreError::Corrupt(format!("the id of a {what} is not 8 bytes long")))?;

@@ -91,7 +91,7 @@ impl StateStores for RocksdbStateStores {
 
     fn examine(&mut self, group: GroupId) -> Result<Option<LogIndex>, StateStoreError> {
         self.check_identity(group)?;
-        RocksdbStateStore::examine(&self.of(group), &self.cluster.id(), group).map(Some)
+        RocksdbStateStore::read_last_applied(&self.of(group), &self.cluster.id(), group).map(Some)
     }
 
     fn set_aside(&mut self, group: GroupId) -> Result<(), StateStoreError> {
@@ -100,7 +100,7 @@ impl StateStores for RocksdbStateStores {
             let aside = aside(&self.directory, group);
             aside.take_directory(&path).map_err(failed("set a state aside", &path))?;
             tracing::warn!("{} is set aside in {}", path.display(), aside.0.display());
-        } else if RocksdbStateStore::examine(&path, &self.cluster.id(), group).is_err() {
+        } else if RocksdbStateStore::read_last_applied(&path, &self.cluster.id(), group).is_err() {
             // An intact empty state stays, with the part of a snapshot that it has received.
             removal::remove(&path, RemovalReason::Unfinished)
                 .map_err(failed("delete a state", &path))?;

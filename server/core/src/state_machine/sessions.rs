@@ -16,7 +16,7 @@ use std::collections::{BTreeSet, HashMap};
 
 use prost::Message;
 
-use super::answers::{LongAnswers, remembered};
+use super::answers::{LongAnswers, stored_outcome};
 use super::overlay::Overlay;
 use super::store::{Session, SessionHead, StateStore, StateStoreError};
 use crate::command::{MovedSession, Outcome, OutcomeKind, SessionLimits};
@@ -93,7 +93,7 @@ impl SessionTable {
 
     /// Stores the answer of the write with this sequence number. Does nothing if the write itself
     /// expired its session.
-    pub(super) fn remember<S: StateStore>(
+    pub(super) fn store_outcome<S: StateStore>(
         &mut self,
         overlay: &mut Overlay<'_, S>,
         id: u64,
@@ -102,7 +102,7 @@ impl SessionTable {
     ) -> Result<(), StateStoreError> {
         let Some(progress) = self.open.get(&id) else { return Ok(()) };
         let kept = progress.kept;
-        let outcome = Some(remembered(outcome.clone()));
+        let outcome = Some(stored_outcome(outcome.clone()));
         self.store(overlay, id, Session { sequence, outcome, last_used: 0, kept });
         self.long_answers.make_room(overlay)
     }
@@ -126,7 +126,7 @@ impl SessionTable {
     }
 
     /// Handles a keep-alive of a session. Returns false if the session is not open.
-    pub(super) fn keep<S: StateStore>(
+    pub(super) fn keep_alive<S: StateStore>(
         &mut self,
         overlay: &mut Overlay<'_, S>,
         id: u64,

@@ -6,8 +6,8 @@ use std::ops::Bound;
 use bytes::Bytes;
 use prost::Message;
 
-use super::answers::remembered;
-use super::census::{census, held};
+use super::answers::stored_outcome;
+use super::census::{census, read_values};
 use super::overlay::Overlay;
 use super::query::KeyRange;
 use super::sessions::SessionTable;
@@ -135,7 +135,7 @@ fn ingest<S: StateStore>(
     for MovedKey { key, held } in ingest.keys {
         // A late copy of a key that is served here already must not undo what was written since.
         if !ownership.owns(&key) {
-            overlay.take_in(key, held);
+            overlay.import_key(key, held);
         }
     }
     for session in ingest.sessions {
@@ -199,7 +199,9 @@ pub(super) fn answer<S: StateStore>(
         Some(ShardQuestion::Census(question)) => {
             Some(ShardAnswer::Census(census(store, question)?))
         }
-        Some(ShardQuestion::Held(question)) => Some(ShardAnswer::Held(held(store, question)?)),
+        Some(ShardQuestion::Held(question)) => {
+            Some(ShardAnswer::Held(read_values(store, question)?))
+        }
         Some(ShardQuestion::Leaving(_) | ShardQuestion::Sessions(_)) | None => None,
     };
     Ok(ShardReply { answer })
@@ -231,7 +233,7 @@ fn known<S: StateStore>(
         }
         let stored = store.session(*id)?.unwrap_or_default();
         // A state of an older version may have answers that are too long for an entry.
-        let outcome = stored.outcome.map(remembered);
+        let outcome = stored.outcome.map(stored_outcome);
         let moved = MovedSession { id: *id, sequence: stored.sequence, outcome };
         bytes += moved.encoded_len();
         page.sessions.push(moved);

@@ -220,7 +220,7 @@ fn sessions_are_exactly_once_over_an_installation() {
     machine.install(received).unwrap();
     let expected = StateMachine::new(machine.store().clone(), config).unwrap();
     assert_eq!(format!("{machine:?}"), format!("{expected:?}"), "as if it had been started on it");
-    assert_eq!(machine.applied(), at(7));
+    assert_eq!(machine.last_applied(), at(7));
 }
 
 #[test]

@@ -117,7 +117,7 @@ impl PageFiller {
     }
 
     /// Is there room for the next key? If not, the page is done.
-    pub(super) fn admits(&mut self, key: &[u8], value: &[u8]) -> bool {
+    pub(super) fn check_room_for(&mut self, key: &[u8], value: &[u8]) -> bool {
         let bytes = key.len() + value.len();
         let first = self.page.found.is_empty();
         self.page.more = self.keys_left == 0 || (bytes > self.bytes_left && !first);

@@ -170,7 +170,7 @@ fn leases_and_locks_survive_with_their_keys_and_end_with_them() {
 #[test]
 fn the_configuration_survives_until_another_takes_its_place() {
     let configuration =
-        |id: u64| Configuration::first(&BTreeMap::from([(NodeId(id), format!("host:{id}"))]));
+        |id: u64| Configuration::initial(&BTreeMap::from([(NodeId(id), format!("host:{id}"))]));
     on_every_store(|with| {
         for id in [1, 2] {
             with(&|store| {

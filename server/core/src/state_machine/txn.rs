@@ -3,7 +3,7 @@
 
 use std::cmp::Ordering;
 
-use super::keys::appended;
+use super::keys::appended_value;
 use super::overlay::{Overlay, Staged};
 use super::store::{StateStore, StateStoreError};
 use crate::command::{Append, Comparison, Delete, Operand, Outcome, OutcomeKind, Put, Relation};
@@ -15,7 +15,7 @@ pub(super) fn perform<S: StateStore>(
 ) -> Result<Outcome, StateStoreError> {
     let mut kind = OutcomeKind::Done;
     for comparison in &txn.compare {
-        if !holds(comparison, overlay.key(&comparison.key)?.as_ref()) {
+        if !holds(comparison, overlay.value_of(&comparison.key)?.as_ref()) {
             kind = OutcomeKind::Mismatch;
             break;
         }
@@ -48,7 +48,7 @@ fn step<S: StateStore>(
                 return Ok(Err(OutcomeKind::LeaseNotFound));
             }
             let before = overlay.staged_key(staged, &key)?;
-            let now = overlay.written(value, lease, before.as_ref());
+            let now = overlay.record_after_write(value, lease, before.as_ref());
             staged.replace(key, before.clone(), Some(now));
             Ok(Ok(before))
         }
@@ -59,11 +59,11 @@ fn step<S: StateStore>(
         }
         Some(TxnStep::Append(append)) => {
             let before = overlay.staged_key(staged, &append.key)?;
-            let Some(value) = appended(before.as_ref(), &append) else {
+            let Some(value) = appended_value(before.as_ref(), &append) else {
                 return Ok(Err(OutcomeKind::ValueTooLong));
             };
             let lease = before.as_ref().map_or(0, |before| before.lease);
-            let now = overlay.written(value, lease, before.as_ref());
+            let now = overlay.record_after_write(value, lease, before.as_ref());
             let Append { key, .. } = append;
             staged.replace(key, before.clone(), Some(now));
             Ok(Ok(before))

@@ -81,8 +81,8 @@ impl WatchFeed {
     }
 
     /// Notes that the group has not served all keys since this revision. Watches end after it.
-    pub fn scatter(&self, since: u64) {
-        lock(&self.ring).end(since);
+    pub fn end_watches_after(&self, since: u64) {
+        lock(&self.ring).end_after(since);
         self.bell.send_replace(());
     }
 
@@ -137,7 +137,7 @@ impl Watch {
 
     /// The revision up to which all changes were reported. It is sent to the client even if there
     /// is nothing to report, so that the watch can be resumed after it.
-    pub fn reported(&self) -> u64 {
+    pub fn reported_revision(&self) -> u64 {
         self.next - 1
     }
 

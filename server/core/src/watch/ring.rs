@@ -57,7 +57,7 @@ impl Ring {
     }
 
     /// Ends the ring after this revision, unless it has ended at an earlier one.
-    pub(super) fn end(&mut self, last: u64) {
+    pub(super) fn end_after(&mut self, last: u64) {
         self.last.get_or_insert(last);
     }
 

@@ -44,7 +44,7 @@ async fn a_watch_without_a_revision_reports_new_changes_only() {
     let feed = WatchFeed::new(LIMITS, LogIndex(7));
     publish(&feed, 8, &["old"]);
     let mut watch = feed.hub().watch(KeyRange::all(), 0).unwrap();
-    assert_eq!(watch.reported(), 8);
+    assert_eq!(watch.reported_revision(), 8);
     assert_eq!(poll(&mut watch).await, None);
     publish(&feed, 9, &["a", "b"]);
     let batch = poll(&mut watch).await.unwrap().unwrap();
@@ -58,9 +58,9 @@ async fn entries_that_change_nothing_in_the_range_are_progress() {
     let mut watch = feed.hub().watch(KeyRange::prefix(b"a"), 1).unwrap();
     publish(&feed, 1, &["b"]);
     publish(&feed, 2, &[]);
-    assert_eq!(watch.reported(), 0);
+    assert_eq!(watch.reported_revision(), 0);
     assert_eq!(poll(&mut watch).await, None);
-    assert_eq!(watch.reported(), 2);
+    assert_eq!(watch.reported_revision(), 2);
     assert_eq!(feed.hub().revision(), 2);
 }
 
@@ -81,7 +81,7 @@ async fn a_revision_beyond_the_present_is_waited_for() {
     for revision in 1..=2 {
         publish(&feed, revision, &["a"]);
         assert_eq!(poll(&mut watch).await, None);
-        assert_eq!(watch.reported(), 2);
+        assert_eq!(watch.reported_revision(), 2);
     }
     publish(&feed, 3, &["a"]);
     assert_eq!(revisions(&poll(&mut watch).await.unwrap().unwrap()), [3]);
@@ -142,7 +142,7 @@ async fn a_watch_reports_all_up_to_where_keys_were_given_away_and_ends() {
     let mut waiting = feed.hub().watch(KeyRange::all(), 3).unwrap();
     publish(&feed, 1, &["a"]);
     // Revision 2 gave keys away; it is applied in one run with the next one.
-    feed.scatter(2);
+    feed.end_watches_after(2);
     publish(&feed, 3, &["a"]);
     assert_eq!(revisions(&poll(&mut watch).await.unwrap().unwrap()), [1]);
     let scattered = WatchError::Scattered { revision: 2 };
@@ -288,17 +288,17 @@ proptest! {
                         feed.publish(LogIndex(applied), events);
                     }
                     Step::Take(batches) => for _ in 0..batches {
-                        let next = watch.reported() + 1;
+                        let next = watch.reported_revision() + 1;
                         match poll(&mut watch).await {
                             None => {
-                                prop_assert!(watch.reported() >= applied);
+                                prop_assert!(watch.reported_revision() >= applied);
                                 break;
                             }
                             Some(Ok(batch)) => {
                                 prop_assert!(batch.events.iter().all(|it| it.revision >= next));
                                 let last = batch.events.last().unwrap().revision;
                                 prop_assert!(last <= batch.revision);
-                                prop_assert_eq!(watch.reported(), batch.revision);
+                                prop_assert_eq!(watch.reported_revision(), batch.revision);
                                 let first = batch.events[0].revision;
                                 prop_assert!(batch.events.len() <= 4 || first == last);
                                 seen.extend(batch.events);
@@ -318,7 +318,7 @@ proptest! {
                         }
                     },
                     Step::Resume => {
-                        let next = watch.reported() + 1;
+                        let next = watch.reported_revision() + 1;
                         match feed.hub().watch(range.clone(), next) {
                             Ok(resumed) => watch = resumed,
                             Err(_) => prop_assert!(next < first_kept),

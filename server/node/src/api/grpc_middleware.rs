@@ -54,7 +54,7 @@ impl GrpcMiddleware {
 
     /// Refuses the calls that `api` has no room for before their messages are read, and counts
     /// replies until they are sent.
-    pub(crate) fn admitting(self, api: Api) -> GrpcMiddleware {
+    pub(crate) fn with_admission(self, api: Api) -> GrpcMiddleware {
         GrpcMiddleware { api: Some(Arc::new(api)), ..self }
     }
 }
@@ -145,7 +145,7 @@ impl Shared {
             let group = self.metrics.group(group);
             group.operation(operation, started.elapsed());
             if failure.is_some() {
-                group.failure(operation);
+                group.record_failure(operation);
             }
         }
         let Some(failure) = failure else { return answer };

@@ -52,7 +52,7 @@ impl Readiness {
     pub fn is_ready(&self) -> bool {
         let shards = self.shards.get();
         // A group that is being created has no keys to serve yet.
-        let new = shards.creating();
+        let new = shards.group_being_created();
         let groups = self.node.groups().into_iter().filter(|group| Some(*group) != new);
         let replicas: Vec<ReplicaStatus> =
             groups.filter_map(|group| self.node.status(group)).collect();

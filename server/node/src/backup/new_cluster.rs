@@ -19,7 +19,7 @@ use server_core::command::{COMMAND_VERSION, LockHolder, Versioned};
 use server_core::log_store::{LogBatch, LogPosition, LogStore, SegmentLogStore};
 use server_core::membership::Configuration;
 use server_core::shard::{
-    Ownership, Placement, REPLICAS_MAX, ShardGroup, ShardMap, Sharding, place,
+    Ownership, Placement, REPLICAS_MAX, ShardGroup, ShardMap, Sharding, place_replicas,
 };
 use server_core::state_machine::{Changes, Lease, RocksdbStateStore, StateStore};
 use server_core::types::{GroupId, LogIndex, NodeId, Term};
@@ -111,7 +111,8 @@ impl NewCluster {
         }
         let mut directories = BTreeMap::new();
         for node in plan.peers.keys() {
-            directories.insert(*node, DataDir::open(&target.unfinished(*node), &cluster, *node)?);
+            directories
+                .insert(*node, DataDir::open(&target.unfinished_path(*node), &cluster, *node)?);
         }
         Ok(NewCluster {
             peers: plan.peers.clone(),
@@ -192,7 +193,7 @@ impl NewCluster {
     /// Writes the logs and the other files, and closes the directories.
     pub(super) fn finish(self) -> Result<Made, BackupError> {
         for (node, data) in &self.directories {
-            let mut log = SegmentLogStore::open(&data.log())?;
+            let mut log = SegmentLogStore::open(&data.log_path())?;
             for group in self.map.groups.iter().filter(|group| group.members.contains(&node.0)) {
                 let id = GroupId(group.id);
                 let base = self.bases[&id];
@@ -220,13 +221,13 @@ impl NewCluster {
     }
 
     fn state_path(&self, group: &ShardGroup, member: u64) -> PathBuf {
-        self.directories[&NodeId(member)].state().join(group.id.to_string())
+        self.directories[&NodeId(member)].state_path().join(group.id.to_string())
     }
 
     fn configuration(&self, group: &ShardGroup) -> Configuration {
         let mut members = self.peers.clone();
         members.retain(|node, _| group.members.contains(&node.0));
-        Configuration::first(&members)
+        Configuration::initial(&members)
     }
 
     /// The initial sharding state of a group. Several groups begin as if after a migration, because their ids may have
@@ -249,7 +250,7 @@ impl NewCluster {
 
 /// The map of these groups on these nodes. The groups keep their ids, and so their keys.
 fn first_map(nodes: &BTreeSet<NodeId>, groups: &BTreeSet<GroupId>) -> ShardMap {
-    let placed = place(&Placement::new(), nodes, groups, REPLICAS_MAX).into_iter();
+    let placed = place_replicas(&Placement::new(), nodes, groups, REPLICAS_MAX).into_iter();
     let listed = placed.map(|(group, members)| ShardGroup {
         id: group.0,
         members: members.into_iter().map(|node| node.0).collect(),
@@ -261,7 +262,7 @@ fn first_map(nodes: &BTreeSet<NodeId>, groups: &BTreeSet<GroupId>) -> ShardMap {
         version: if groups.len() > 1 { 2 } else { 1 },
         groups: listed.collect(),
         abandoned: guessed.filter(|id| !groups.contains(&GroupId(*id))).collect(),
-        ..ShardMap::first(nodes, 1)
+        ..ShardMap::initial(nodes, 1)
     }
 }
 

@@ -71,7 +71,7 @@ pub fn recover(paths: &[PathBuf], plan: &Plan, gaps: Gaps) -> Result<Recovery, B
     Target::check(&plan.into)?;
     let survivors = Survivor::open_all(paths, plan)?;
     let mut target = Target::create(&plan.into, plan.peers.keys().copied())?;
-    let scratch = target.scratch()?;
+    let scratch = target.create_scratch_dir()?;
     let mut gathered = RebuiltGroups::default();
     gathered.note_unreadable_files(&survivors);
     gathered.add(&survivors, FIRST, &scratch)?;
@@ -94,7 +94,7 @@ pub fn recover(paths: &[PathBuf], plan: &Plan, gaps: Gaps) -> Result<Recovery, B
     };
     let holders = KeyHolders::new(map, &gathered.states);
     let holders = holders.map_err(|error| BackupError::Survivors(error.to_string()))?;
-    gathered.gaps.extend(holders.gaps());
+    gathered.gaps.extend(holders.describe_gaps());
     if gaps == Gaps::Refuse && !gathered.gaps.is_empty() {
         return Err(gathered.refusal(
             &format!("keys may be missing: {}", gathered.gaps.join("; ")),
@@ -181,6 +181,6 @@ impl RebuiltGroups {
         self.gaps.push(format!(
             "no file shards is readable, so there may have been more groups than {count}"
         ));
-        Ok(ShardMap::first(&[NodeId(1)].into(), count))
+        Ok(ShardMap::initial(&[NodeId(1)].into(), count))
     }
 }

@@ -47,19 +47,19 @@ impl StoppedNode {
     }
 
     pub(super) fn log(&self) -> Result<InspectedLog, BackupError> {
-        if !self.data.log().is_dir() {
+        if !self.data.log_path().is_dir() {
             return Err(damaged(&self.path, "its log is missing"));
         }
-        Ok(InspectedLog::open(&self.data.log(), &self.path)?)
+        Ok(InspectedLog::open(&self.data.log_path(), &self.path)?)
     }
 
     pub(super) fn state_path(&self, group: GroupId) -> PathBuf {
-        self.data.state().join(group.0.to_string())
+        self.data.state_path().join(group.0.to_string())
     }
 
     /// The directories of a group that a start has set aside.
     pub(super) fn states_aside(&self, group: GroupId) -> Result<Vec<PathBuf>, BackupError> {
-        Ok(RocksdbStateStores::set_aside_in(&self.data.state(), group)?)
+        Ok(RocksdbStateStores::set_aside_in(&self.data.state_path(), group)?)
     }
 
     /// Fails unless the state of a group belongs to this directory.
@@ -74,7 +74,7 @@ impl StoppedNode {
 
     /// Opens the state of a group, and compares it with the log as a start does. None if the node
     /// stopped before the replica had a state or entries.
-    pub(super) fn replica(
+    pub(super) fn open_replica(
         &self,
         log: &InspectedLog,
         group: GroupId,
@@ -99,7 +99,7 @@ impl StoppedNode {
         let last = if position(applied.index)? == applied {
             position(last)?
         } else if applied.index >= base.index
-            && (directory.installed_position() == Some(applied) || log.repair(group).is_some())
+            && (directory.installed_position() == Some(applied) || log.repair_mark(group).is_some())
         {
             // The log has lost its end, or the node stopped between the installation of a snapshot
             // and the reset of its log.

@@ -71,18 +71,18 @@ impl Target {
             let directory = path.join(node.to_string());
             create_directory(&directory)?;
             target.nodes.push(directory);
-            create_directory(&target.unfinished(node))?;
+            create_directory(&target.unfinished_path(node))?;
         }
         Ok(target)
     }
 
     /// The data directory of a node while it is made.
-    pub(super) fn unfinished(&self, node: NodeId) -> PathBuf {
+    pub(super) fn unfinished_path(&self, node: NodeId) -> PathBuf {
         self.path.join(node.to_string()).join(UNFINISHED)
     }
 
     /// Creates a directory for temporary files.
-    pub(super) fn scratch(&mut self) -> Result<PathBuf, BackupError> {
+    pub(super) fn create_scratch_dir(&mut self) -> Result<PathBuf, BackupError> {
         let path = self.path.join(SCRATCH);
         create_directory(&path)?;
         self.has_scratch = true;

@@ -84,7 +84,7 @@ pub fn verify_directory(path: &Path) -> Result<Findings, BackupError> {
         Ok(mut log) => {
             damage.extend(log.damage.take().map(BackupError::from));
             for group in log.groups() {
-                under_repair.extend(log.repair(group).map(|_| group));
+                under_repair.extend(log.repair_mark(group).map(|_| group));
                 remains.extend(describe_remains(&node, &log, group)?);
                 match verify_replica(&node, &log, group) {
                     Ok(replica) => replicas.push(replica),
@@ -92,9 +92,10 @@ pub fn verify_directory(path: &Path) -> Result<Findings, BackupError> {
                 }
             }
             // A single state without a log may be left of an interrupted removal of its group.
-            let states = fs::read_dir(node.data.state()).map_or(0, Iterator::count);
+            let states = fs::read_dir(node.data.state_path()).map_or(0, Iterator::count);
             if log.groups().is_empty() && states > 0 {
-                damage.push(damaged(&node.data.log(), "it has no group, but there are states"));
+                damage
+                    .push(damaged(&node.data.log_path(), "it has no group, but there are states"));
             }
         }
         Err(error) => damage.push(error),
@@ -111,7 +112,7 @@ fn describe_remains(
     let mut lines = Vec::new();
     for fragment in log.fragments(group) {
         let first = fragment.base.index.0 + 1;
-        let last = fragment.last().index;
+        let last = fragment.end_position().index;
         lines.push(format!("group {}: damaged files have the entries {first} to {last}", group.0));
     }
     for folder in node.states_aside(group)? {
@@ -139,7 +140,7 @@ fn verify_replica(
         }
     }
     let path = node.state_path(group);
-    let replica = node.replica(log, group).map_err(|error| match error {
+    let replica = node.open_replica(log, group).map_err(|error| match error {
         BackupError::State(error) => state_error(&path, error),
         other => other,
     });
@@ -150,7 +151,7 @@ fn verify_replica(
             "the log of group {} lacks entries after entry {}, and its repair has not ended",
             group.0, end.index
         );
-        return Err(damaged(&node.data.log(), reason));
+        return Err(damaged(&node.data.log_path(), reason));
     }
     let Some(replica) = replica else {
         return Ok(ReplicaSummary { group, ..ReplicaSummary::default() });

@@ -52,7 +52,7 @@ impl DataDir {
 
     /// Does `log/` have a file with this extension?
     pub(super) fn has_log_file(&self, extension: &str) -> bool {
-        let mut files = fs::read_dir(self.log()).into_iter().flatten().flatten();
+        let mut files = fs::read_dir(self.log_path()).into_iter().flatten().flatten();
         files.any(|file| file.path().extension().is_some_and(|found| found == extension))
     }
 

@@ -64,7 +64,7 @@ impl LogOwnerFile {
 
 impl DataDir {
     pub fn log_owner_file(&self) -> LogOwnerFile {
-        LogOwnerFile { log: self.log(), node: self.node, incarnation: self.incarnation }
+        LogOwnerFile { log: self.log_path(), node: self.node, incarnation: self.incarnation }
     }
 }
 
@@ -88,7 +88,7 @@ impl DataDir {
         if opened.is_ok() {
             founders.with_record(|record| owner.write(record))?;
         } else if is_new && !self.has_log_file("segment") {
-            for path in FILES.map(|name| self.log().join(name)) {
+            for path in FILES.map(|name| self.log_path().join(name)) {
                 removal::remove(&path, RemovalReason::Unfinished)
                     .map_err(super::io("delete", &path))?;
             }
@@ -133,7 +133,7 @@ impl DataDir {
     pub fn check_log_owner(&self) -> Result<(), DataDirError> {
         let refuse = |reason: &str| {
             let reason = format!("{reason}\nhint: is the right volume mounted there?");
-            Err(super::io("use the log", &self.log())(std::io::Error::other(reason)))
+            Err(super::io("use the log", &self.log_path())(std::io::Error::other(reason)))
         };
         if let Some(owner) = self.log_owners().find(|owner| owner.incarnation != self.incarnation) {
             let cluster = owner.cluster_id();
@@ -181,6 +181,6 @@ impl DataDir {
     }
 
     fn read_owner_file(&self, name: &str) -> Result<Option<LogOwner>, DataDirError> {
-        super::read_json(&self.log().join(name))
+        super::read_json(&self.log_path().join(name))
     }
 }

@@ -37,8 +37,8 @@ impl DataDir {
             .unwrap_or_else(|| checked::encode_bytes(&map.encode_map()));
         Ok(Box::new(KnownFiles {
             directory,
-            log: self.log(),
-            state: self.state(),
+            log: self.log_path(),
+            state: self.state_path(),
             meta,
             shards,
             founders,

@@ -13,7 +13,7 @@ fn a_fresh_directory_is_created_and_opened_again() {
     drop(open(&path, "c", 1).unwrap());
     let first = open(&path, "c", 1).unwrap().incarnation();
     let again = open(&path, "c", 1).unwrap();
-    assert!(again.log().is_dir() && again.state().is_dir());
+    assert!(again.log_path().is_dir() && again.state_path().is_dir());
     assert_eq!(again.incarnation(), first);
     let other = open(&directory.path().join("other"), "c", 1).unwrap();
     assert!(first != 0 && other.incarnation() != first);
@@ -146,7 +146,7 @@ fn a_shard_map_is_kept_and_a_damaged_one_refused() {
     let path = parent.path().join("data");
     let directory = open(&path, "c", 1).unwrap();
     assert_eq!(directory.read_shards().unwrap(), None);
-    let map = ShardMap::first(&[NodeId(1)].into(), 3);
+    let map = ShardMap::initial(&[NodeId(1)].into(), 3);
     directory.write_shards(&map).unwrap();
     assert_eq!(directory.read_shards().unwrap(), Some(map));
     no_damage_is_believed(&path.join("shards"), || directory.read_shards().map(drop));

@@ -15,7 +15,7 @@ const JOINED_BYTES_MAX: usize = 256 << 10;
 
 /// Joins each append with the previous message to its peer, if it continues that one. The order of
 /// the messages to each peer is kept.
-pub(super) fn join(messages: Vec<Message>) -> Vec<Message> {
+pub(super) fn merge_appends(messages: Vec<Message>) -> Vec<Message> {
     if messages.len() < 2 {
         return messages;
     }
@@ -78,7 +78,10 @@ mod tests {
         let last = Message { commit: 4, ..append(2, 6, 2) };
         let messages =
             vec![append(2, 4, 1), append(3, 4, 1), append(2, 5, 1), append(3, 5, 1), last];
-        assert_eq!(join(messages), [Message { commit: 4, ..append(2, 4, 4) }, append(3, 4, 2)]);
+        assert_eq!(
+            merge_appends(messages),
+            [Message { commit: 4, ..append(2, 4, 4) }, append(3, 4, 2)]
+        );
     }
 
     #[test]
@@ -96,7 +99,7 @@ mod tests {
             vec![first(), Message { priority: 1, ..next() }],
             vec![first(), heartbeat, next()],
         ] {
-            assert_eq!(join(messages.clone()), messages);
+            assert_eq!(merge_appends(messages.clone()), messages);
         }
     }
 
@@ -107,7 +110,7 @@ mod tests {
             message.entries[0].data = vec![0; JOINED_BYTES_MAX * 2 / 5].into();
             message
         };
-        let joined = join((0..5).map(large).collect());
+        let joined = merge_appends((0..5).map(large).collect());
         let shape: Vec<_> =
             joined.iter().map(|message| (message.index, message.entries.len())).collect();
         assert_eq!(shape, [(0, 2), (2, 2), (4, 1)]);

@@ -36,7 +36,7 @@ const OUTCOME_BYTES_MAX: usize = 8 << 20;
 pub(super) type Machines<S> = BTreeMap<GroupId, Machine<S>>;
 
 /// The size of each state.
-pub(super) fn sizes<S: StateStores>(machines: &Machines<S>) -> BTreeMap<GroupId, StateSize> {
+pub(super) fn state_sizes<S: StateStores>(machines: &Machines<S>) -> BTreeMap<GroupId, StateSize> {
     machines.iter().map(|(group, hosted)| (*group, hosted.machine.store().size())).collect()
 }
 
@@ -93,7 +93,7 @@ impl<S: StateStores> Machine<S> {
     }
 
     /// The hub at which watches start.
-    pub fn watches(&self) -> WatchHub {
+    pub fn watch_hub(&self) -> WatchHub {
         self.feed.hub()
     }
 
@@ -115,7 +115,7 @@ impl<S: StateStores> Machine<S> {
     /// Replaces the state by a snapshot. Watches that have not seen all of its changes end.
     pub fn install(&mut self, received: ReceivedSnapshot) -> Result<(), StateMachineError> {
         let layer = &mut self.layer;
-        self.machine.switch(|store| {
+        self.machine.switch_state(|store| {
             layer.before_install(store)?;
             store.install(received)?;
             layer.after_install(store)
@@ -134,7 +134,7 @@ impl<S: StateStores> Machine<S> {
     }
 
     fn measure(&self) {
-        self.metrics.sessions.set(self.machine.sessions() as u64);
+        self.metrics.sessions.set(self.machine.session_count() as u64);
     }
 
     /// Ends the watches when the group stops serving all keys. They can be started again if the
@@ -144,18 +144,18 @@ impl<S: StateStores> Machine<S> {
         if since != self.scattered {
             self.scattered = since;
             match since {
-                Some(since) => self.feed.scatter(since),
+                Some(since) => self.feed.end_watches_after(since),
                 None => self.feed.reset(LogIndex(self.machine.revision())),
             }
         }
     }
 
     /// The applied position and the watch hub, for a replica that is being added.
-    pub(super) fn added(&self) -> Result<AddedState, StateMachineError> {
+    pub(super) fn added_state(&self) -> Result<AddedState, StateMachineError> {
         let store = self.machine.store();
         let snapshots = store.snapshots();
         let state = AppliedState {
-            position: self.machine.applied(),
+            position: self.machine.last_applied(),
             configuration: store.configuration().cloned().unwrap_or_default(),
             installed: store.installed_position(),
             leases: self.machine.living_leases()?,
@@ -196,17 +196,17 @@ impl<S: StateStores> ApplyThread<S> {
                 if !matches!(task, ApplyTask::Entries { urgent: false, .. } | ApplyTask::Measure) {
                     urgency = Urgency::Now;
                 }
-                completions.extend(activity.during(|| self.perform(task, &mut tasks))?);
+                completions.extend(activity.track(|| self.perform(task, &mut tasks))?);
                 if self.outcome_bytes >= OUTCOME_BYTES_MAX {
                     self.outcome_bytes = 0;
                     let (waiter, taken) = channel();
                     completions.push(Completion::Awaited(waiter));
-                    self.inbox.complete(completions.drain(..), Urgency::Now);
+                    self.inbox.push_completions(completions.drain(..), Urgency::Now);
                     let _ = taken.recv();
                 }
             }
             if !completions.is_empty() {
-                self.inbox.complete(completions, urgency);
+                self.inbox.push_completions(completions, urgency);
             }
         }
         Ok(())
@@ -223,7 +223,7 @@ impl<S: StateStores> ApplyThread<S> {
                 let hosted = self.machines.get_mut(&group).expect("added before its entries");
                 hosted.machine.limit_outcomes(OUTCOME_BYTES_MAX);
                 let Applied { entries: applied, leases, events: _ } = hosted.apply(&entries)?;
-                let index = hosted.machine.applied().index;
+                let index = hosted.machine.last_applied().index;
                 let outcome_bytes: usize = applied.iter().map(|it| it.outcome.encoded_len()).sum();
                 self.outcome_bytes += outcome_bytes;
                 entries.retain(|entry| entry.index > index);
@@ -241,7 +241,7 @@ impl<S: StateStores> ApplyThread<S> {
             ApplyTask::Install { group, received } => {
                 let hosted = self.machines.get_mut(&group).expect("added before its snapshots");
                 hosted.install(received)?;
-                let position = hosted.machine.applied();
+                let position = hosted.machine.last_applied();
                 let leases = hosted.machine.living_leases()?;
                 self.metrics.snapshots_installed.increment();
                 tracing::info!(group = group.0, index = position.index.0, "installed a snapshot");
@@ -253,7 +253,7 @@ impl<S: StateStores> ApplyThread<S> {
                 self.leave(HousekeepingTask::TakeSnapshot { group, work });
                 Ok(None)
             }
-            ApplyTask::Measure => Ok(Some(Completion::Measured(sizes(&self.machines)))),
+            ApplyTask::Measure => Ok(Some(Completion::Measured(state_sizes(&self.machines)))),
             ApplyTask::Compact { group, from, free_bytes } => {
                 let Some(hosted) = self.machines.get(&group) else {
                     return Ok(Some(Completion::Compacted(Compacted::Nothing)));
@@ -338,7 +338,7 @@ impl<S: StateStores> ApplyThread<S> {
         let machine = Machine::open(&mut *states, group, &config)?;
         drop(states);
         machine.persist_owner()?;
-        let added = machine.added()?;
+        let added = machine.added_state()?;
         self.machines.insert(group, machine);
         Ok(Box::new(added))
     }

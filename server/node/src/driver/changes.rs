@@ -120,7 +120,7 @@ impl Changes {
                         let election_ticks = self.replica.election_ticks;
                         let mut hosted = Hosted::new(group, replica, layer, election_ticks);
                         hosted.snapshots = snapshots;
-                        self.directory.insert(group, hosted.watch(), watches, staging);
+                        self.directory.insert(group, hosted.subscribe_status(), watches, staging);
                         groups.insert(group, hosted);
                         tracing::info!(node = self.replica.id.0, group = group.0, "added");
                         drop(reply.send(Ok(())));

@@ -117,8 +117,8 @@ impl CoreThread {
             } else {
                 QueueSelection::Everything
             };
-            let tick = self.ticker.next();
-            let deadline = self.idle_timers.next().map_or(tick, |at| at.min(tick));
+            let tick = self.ticker.next_tick_time();
+            let deadline = self.idle_timers.next_idle_time().map_or(tick, |at| at.min(tick));
             let taken = self.inbox.take(intake, deadline);
             if taken.closed {
                 for (_, lane) in taken.lanes {
@@ -140,7 +140,7 @@ impl CoreThread {
                         self.metrics.group(group.0).repair.set(repairs.own.is_some().into());
                         self.directory.set_repairs(group, repairs);
                     }
-                    hosted.publish(group);
+                    hosted.publish_status(group);
                 }
             }
         }
@@ -183,30 +183,30 @@ impl CoreThread {
             self.changes.begin(change, &mut self.groups, &mut self.outbox);
         }
         for (group, snapshot) in taken.snapshots {
-            if let Some(hosted) = self.groups.touch(group) {
-                hosted.receive(snapshot);
+            if let Some(hosted) = self.groups.get_for_input(group) {
+                hosted.receive_snapshot(snapshot);
             }
         }
         for (group, lane) in taken.lanes {
             self.step_lane(group, lane);
         }
         for ((group, to), position) in mem::take(&mut self.unsent) {
-            if let Some(hosted) = self.groups.touch(group) {
+            if let Some(hosted) = self.groups.get_for_input(group) {
                 hosted.step(Input::SnapshotSent { to, position, ok: false });
             }
         }
         for (group, peer) in mem::take(&mut self.unreachable) {
-            if let Some(hosted) = self.groups.touch(group) {
+            if let Some(hosted) = self.groups.get_for_input(group) {
                 hosted.step(Input::Unreachable(peer));
             }
         }
         let now = Instant::now();
-        for group in self.idle_timers.due(now) {
-            if let Some(hosted) = self.groups.touch(group) {
+        for group in self.idle_timers.take_idle_groups(now) {
+            if let Some(hosted) = self.groups.get_for_input(group) {
                 hosted.step(Input::Idle);
             }
         }
-        let ticks = self.ticker.due(now);
+        let ticks = self.ticker.take_due_ticks(now);
         if ticks > 0 {
             let wait = self.storage.advance(ticks as usize);
             for _ in 0..ticks {
@@ -230,7 +230,7 @@ impl CoreThread {
 
     /// Updates gauges, once per tick.
     fn measure(&self) {
-        for (group, lags) in self.groups.lags() {
+        for (group, lags) in self.groups.follower_lags() {
             self.metrics.group(group.0).set_lags(lags);
         }
         self.metrics.storage_is_stuck.set(self.storage.is_stuck().into());
@@ -246,14 +246,14 @@ impl CoreThread {
             Completion::Persisted { numbers, bytes } => {
                 self.outbox.log_bytes -= bytes;
                 for (group, number) in numbers {
-                    if let Some(hosted) = self.groups.touch(group) {
+                    if let Some(hosted) = self.groups.get_for_input(group) {
                         hosted.step(Input::Persisted(number));
                     }
                 }
             }
             Completion::Applied { group, index, entries, leases, bytes } => {
                 self.outbox.apply_bytes -= bytes;
-                if let Some(hosted) = self.groups.touch(group) {
+                if let Some(hosted) = self.groups.get_for_input(group) {
                     hosted.step(Input::Applied { index, entries, leases });
                 }
             }
@@ -261,14 +261,14 @@ impl CoreThread {
                 if let Some(scrubber) = &mut self.scrubber {
                     scrubber.repair.forget_state(group);
                 }
-                if let Some(hosted) = self.groups.touch(group) {
+                if let Some(hosted) = self.groups.get_for_input(group) {
                     // The old snapshots are of the state that was replaced.
                     hosted.snapshots.clear();
                     hosted.step(Input::Installed { position, leases });
                 }
             }
             Completion::SnapshotTaken { group, snapshots } => {
-                if let Some(hosted) = self.groups.touch(group) {
+                if let Some(hosted) = self.groups.get_for_input(group) {
                     self.directory.set_newest_snapshot(group, snapshots.first());
                     hosted.snapshots = snapshots;
                     let input = match hosted.snapshots.first() {
@@ -282,19 +282,19 @@ impl CoreThread {
                 }
             }
             Completion::SnapshotFailed { group } => {
-                if let Some(hosted) = self.groups.touch(group) {
+                if let Some(hosted) = self.groups.get_for_input(group) {
                     hosted.step(Input::SnapshotFailed);
                 }
             }
             Completion::SnapshotSent { group, to, position, ok } => {
-                if let Some(hosted) = self.groups.touch(group) {
+                if let Some(hosted) = self.groups.get_for_input(group) {
                     hosted.step(Input::SnapshotSent { to, position, ok });
                 }
             }
             Completion::Awaited(waiter) => drop(waiter),
             Completion::Measured(sizes) => {
                 if let Some(space) = &mut self.space {
-                    space.measured(Instant::now(), sizes);
+                    space.on_sizes_measured(Instant::now(), sizes);
                 }
             }
             Completion::Compacted(compacted) => {
@@ -304,7 +304,7 @@ impl CoreThread {
                         outbox: &mut self.outbox,
                         request_ids: &mut self.request_ids,
                     };
-                    space.reclaimer.compacted(Instant::now(), compacted, parts);
+                    space.reclaimer.on_compacted(Instant::now(), compacted, parts);
                 }
             }
             Completion::Scrubbed(progress) => {
@@ -313,7 +313,7 @@ impl CoreThread {
                 }
             }
             Completion::LogRead { group, first, entries } => {
-                if let Some(hosted) = self.groups.touch(group) {
+                if let Some(hosted) = self.groups.get_for_input(group) {
                     hosted.replica().end_log_read(first, entries);
                 }
             }
@@ -330,7 +330,7 @@ impl CoreThread {
     }
 
     fn step_lane(&mut self, group: GroupId, lane: Lane) {
-        let Some(hosted) = self.groups.touch(group) else {
+        let Some(hosted) = self.groups.get_for_input(group) else {
             // The map follower adds the replica if it should be here. Until then messages can be
             // dropped, because Raft repeats them.
             self.directory.count_strays(lane.messages.len() as u64);
@@ -339,11 +339,12 @@ impl CoreThread {
         };
         for message in lane.messages {
             if let Some(space) = &mut self.space {
-                space.hear(group, &message);
+                space.record_peer_report(group, &message);
             }
             if let Some(scrubber) = &mut self.scrubber
                 && !self.storage.is_stuck()
-                && let Some(answer) = scrubber.repair.hear(group, hosted.replica(), &message)
+                && let Some(answer) =
+                    scrubber.repair.handle_message(group, hosted.replica(), &message)
             {
                 self.peers.send(group, answer);
             }
@@ -384,7 +385,7 @@ impl CoreThread {
                 }
                 Request::Administer { what, reply } => {
                     let request = self.request_ids.next();
-                    hosted.pending.administer(request, reply);
+                    hosted.pending.add_admin_request(request, reply);
                     hosted.step(what.into_input(request));
                 }
             }
@@ -398,9 +399,9 @@ impl CoreThread {
         if let Some(addresses) = hosted.new_addresses() {
             self.peers.members(addresses);
         }
-        for mut message in appends::join(effects.messages) {
+        for mut message in appends::merge_appends(effects.messages) {
             if let Some(space) = &self.space {
-                space.report(group, &mut message);
+                space.attach_report(group, &mut message);
             }
             let to = NodeId(message.to);
             if !self.peers.send(group, message) {
@@ -411,7 +412,7 @@ impl CoreThread {
             let inbox = Arc::clone(&self.inbox);
             let done: SnapshotCallback = Box::new(move |ok| {
                 let sent = Completion::SnapshotSent { group, to, position, ok };
-                inbox.complete([sent], Urgency::Now);
+                inbox.push_completions([sent], Urgency::Now);
             });
             match hosted.snapshot(position) {
                 Some(source) => {

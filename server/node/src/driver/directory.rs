@@ -79,7 +79,7 @@ impl Directory {
         }
     }
 
-    pub(super) fn repairs(&self, group: GroupId) -> Repairs {
+    pub(super) fn repair_status(&self, group: GroupId) -> Repairs {
         let groups = self.groups.read().unwrap_or_else(PoisonError::into_inner);
         groups.get(&group).map(|entry| entry.repairs.clone()).unwrap_or_default()
     }
@@ -111,7 +111,7 @@ impl Directory {
         Some(Leadership { role: status.role, term: status.term, leader: status.leader })
     }
 
-    pub(super) fn watches(&self, group: GroupId) -> Option<WatchHub> {
+    pub(super) fn watch_hub(&self, group: GroupId) -> Option<WatchHub> {
         let groups = self.groups.read().unwrap_or_else(PoisonError::into_inner);
         groups.get(&group).map(|entry| entry.watches.clone())
     }
@@ -121,7 +121,7 @@ impl Directory {
         self.strays.fetch_add(messages, Ordering::Relaxed);
     }
 
-    pub(super) fn strays(&self) -> u64 {
+    pub(super) fn stray_message_count(&self) -> u64 {
         self.strays.load(Ordering::Relaxed)
     }
 }

@@ -87,7 +87,7 @@ impl Hosted {
     }
 
     /// A receiver of the replica's status.
-    pub(super) fn watch(&self) -> watch::Receiver<ReplicaStatus> {
+    pub(super) fn subscribe_status(&self) -> watch::Receiver<ReplicaStatus> {
         self.status.subscribe()
     }
 
@@ -101,7 +101,7 @@ impl Hosted {
 
     /// Passes the message that announced a snapshot to the replica. The replica answers with the
     /// next effects whether it installs the snapshot; see [`Self::take_received`].
-    pub(super) fn receive(&mut self, snapshot: IncomingSnapshot) {
+    pub(super) fn receive_snapshot(&mut self, snapshot: IncomingSnapshot) {
         self.received = Some(snapshot.received);
         self.step(Input::Message(snapshot.message));
     }
@@ -129,7 +129,7 @@ impl Hosted {
 
     /// The repairs that the replica knows of, if they changed since the last call.
     pub(super) fn new_repairs(&mut self) -> Option<Repairs> {
-        let now = self.replica.repairs();
+        let now = self.replica.repair_status();
         (self.repairs.as_ref() != Some(&now)).then(|| self.repairs.insert(now).clone())
     }
 
@@ -167,7 +167,7 @@ impl Hosted {
     }
 
     /// Publishes the replica's current status.
-    pub(super) fn publish(&mut self, group: GroupId) {
+    pub(super) fn publish_status(&mut self, group: GroupId) {
         let new = self.replica.status();
         self.status.send_if_modified(|old| {
             if (old.role, old.term, old.leader) != (new.role, new.term, new.leader) {
@@ -214,7 +214,7 @@ impl HostedGroups {
             hosted.replica.allow_command_version(version);
         }
         self.hosted.insert(group, hosted);
-        self.touch(group);
+        self.get_for_input(group);
     }
 
     /// Drops a replica. The clients of its pending requests learn that the outcome is unknown.
@@ -223,7 +223,7 @@ impl HostedGroups {
     }
 
     /// Returns a replica for an input, and marks it so that its effects are performed in this turn.
-    pub(super) fn touch(&mut self, group: GroupId) -> Option<&mut Hosted> {
+    pub(super) fn get_for_input(&mut self, group: GroupId) -> Option<&mut Hosted> {
         let hosted = self.hosted.get_mut(&group)?;
         if !hosted.touched {
             hosted.touched = true;
@@ -253,8 +253,8 @@ impl HostedGroups {
 
     /// The number of entries by which each follower is behind; empty for groups that this node does
     /// not lead.
-    pub(super) fn lags(&self) -> impl Iterator<Item = (GroupId, BTreeMap<NodeId, u64>)> {
-        self.hosted.iter().map(|(group, hosted)| (*group, hosted.replica.lags()))
+    pub(super) fn follower_lags(&self) -> impl Iterator<Item = (GroupId, BTreeMap<NodeId, u64>)> {
+        self.hosted.iter().map(|(group, hosted)| (*group, hosted.replica.follower_lags()))
     }
 
     /// The replicas that had inputs since the last call, each once.
@@ -285,7 +285,7 @@ impl Pending {
         self.keep_alives.insert(request, reply);
     }
 
-    pub(super) fn administer(&mut self, request: RequestId, reply: AdministerReply) {
+    pub(super) fn add_admin_request(&mut self, request: RequestId, reply: AdministerReply) {
         self.administered.insert(request, reply);
     }
 

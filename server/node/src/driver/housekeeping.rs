@@ -74,7 +74,7 @@ impl<S: StateStores> Housekeeping<S> {
                     Completion::StateRemoved { group }
                 }
             };
-            self.inbox.complete([completion], Urgency::Now);
+            self.inbox.push_completions([completion], Urgency::Now);
         }
         Ok(())
     }

@@ -25,12 +25,12 @@ impl IdleTimers {
     }
 
     /// The earliest time at which a group becomes idle.
-    pub(super) fn next(&self) -> Option<Instant> {
+    pub(super) fn next_idle_time(&self) -> Option<Instant> {
         self.0.values().min().copied()
     }
 
     /// Removes and returns the groups that are idle now.
-    pub(super) fn due(&mut self, now: Instant) -> Vec<GroupId> {
+    pub(super) fn take_idle_groups(&mut self, now: Instant) -> Vec<GroupId> {
         let due: Vec<GroupId> =
             self.0.iter().filter(|(_, at)| **at <= now).map(|(group, _)| *group).collect();
         for group in &due {
@@ -51,11 +51,14 @@ mod tests {
         let mut idle_timers = IdleTimers::default();
         idle_timers.restart(busy, true, start);
         idle_timers.restart(quiet, true, start);
-        assert_eq!(idle_timers.next(), Some(start + IDLE_AFTER));
+        assert_eq!(idle_timers.next_idle_time(), Some(start + IDLE_AFTER));
         idle_timers.restart(busy, true, start + IDLE_AFTER / 2);
-        assert_eq!(idle_timers.due(start + IDLE_AFTER), [quiet]);
-        assert_eq!(idle_timers.next(), Some(start + IDLE_AFTER + IDLE_AFTER / 2));
+        assert_eq!(idle_timers.take_idle_groups(start + IDLE_AFTER), [quiet]);
+        assert_eq!(idle_timers.next_idle_time(), Some(start + IDLE_AFTER + IDLE_AFTER / 2));
         idle_timers.restart(busy, false, start + IDLE_AFTER);
-        assert_eq!((idle_timers.next(), idle_timers.due(start + IDLE_AFTER * 9)), (None, vec![]));
+        assert_eq!(
+            (idle_timers.next_idle_time(), idle_timers.take_idle_groups(start + IDLE_AFTER * 9)),
+            (None, vec![])
+        );
     }
 }

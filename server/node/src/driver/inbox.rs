@@ -233,7 +233,7 @@ impl Queues {
 
 impl Inbox {
     /// Adds a request, unless too many wait.
-    pub(super) fn request(&self, group: GroupId, request: Request) -> Result<(), NodeError> {
+    pub(super) fn push_request(&self, group: GroupId, request: Request) -> Result<(), NodeError> {
         let mut queues = self.lock();
         queues.admit(group)?;
         queues.push(group, request);
@@ -262,7 +262,7 @@ impl Inbox {
     }
 
     /// Adds requests in their order under one lock. Those beyond the limits are refused.
-    pub(super) fn requests(&self, requests: Vec<(GroupId, Request)>) {
+    pub(super) fn push_requests(&self, requests: Vec<(GroupId, Request)>) {
         let mut queues = self.lock();
         let mut refused = Vec::new();
         for (group, request) in requests {
@@ -280,7 +280,7 @@ impl Inbox {
 
     /// Adds a message of a peer. Returns false if it was dropped because too many wait; Raft
     /// repeats it.
-    pub(super) fn message(&self, group: GroupId, message: eraftpb::Message) -> bool {
+    pub(super) fn push_message(&self, group: GroupId, message: eraftpb::Message) -> bool {
         let bytes = message_bytes(&message);
         let mut queues = self.lock();
         let fits = |size: LaneSize, share: usize| {
@@ -301,7 +301,7 @@ impl Inbox {
     }
 
     /// Adds a change of the hosted groups, unless too many wait.
-    pub(super) fn change(&self, change: GroupChange) -> Result<(), GroupError> {
+    pub(super) fn push_group_change(&self, change: GroupChange) -> Result<(), GroupError> {
         let mut queues = self.lock();
         if queues.closed {
             return Err(GroupError::Stopping);
@@ -315,7 +315,7 @@ impl Inbox {
     }
 
     /// Adds a snapshot that a peer sent. Returns false if it was dropped because too many wait.
-    pub(super) fn snapshot(&self, group: GroupId, snapshot: IncomingSnapshot) -> bool {
+    pub(super) fn push_snapshot(&self, group: GroupId, snapshot: IncomingSnapshot) -> bool {
         let mut queues = self.lock();
         if queues.closed || queues.snapshots.len() >= SNAPSHOTS_MAX {
             return false;
@@ -326,7 +326,7 @@ impl Inbox {
     }
 
     /// Adds completions, or drops them if the inbox is closed.
-    pub(super) fn complete(
+    pub(super) fn push_completions(
         &self,
         completions: impl IntoIterator<Item = Completion>,
         urgency: Urgency,
@@ -447,8 +447,8 @@ mod tests {
     }
 
     fn fill(inbox: &Inbox, group: GroupId) -> (usize, usize) {
-        let requests = (0..).take_while(|_| inbox.request(group, request()).is_ok()).count();
-        let messages = (0..).take_while(|index| inbox.message(group, message(*index))).count();
+        let requests = (0..).take_while(|_| inbox.push_request(group, request()).is_ok()).count();
+        let messages = (0..).take_while(|index| inbox.push_message(group, message(*index))).count();
         (requests, messages)
     }
 
@@ -464,7 +464,7 @@ mod tests {
     fn each_group_gets_its_part_of_a_turn() {
         let inbox = Inbox::default();
         fill(&inbox, NOISY);
-        inbox.request(QUIET, request()).unwrap();
+        inbox.push_request(QUIET, request()).unwrap();
         let taken = inbox.take(QueueSelection::Everything, Instant::now());
         let sizes: Vec<_> = taken
             .lanes
@@ -492,9 +492,9 @@ mod tests {
                 .into(),
             ..Default::default()
         };
-        let fit = (0..).take_while(|_| inbox.message(NOISY, large())).count();
+        let fit = (0..).take_while(|_| inbox.push_message(NOISY, large())).count();
         assert_eq!(fit, (MESSAGE_BYTES_MAX / 2) / message_bytes(&large()));
-        assert!(inbox.message(QUIET, large()));
+        assert!(inbox.push_message(QUIET, large()));
         let taken = inbox.take(QueueSelection::Everything, Instant::now());
         let first = &taken.lanes[0].1;
         assert!(first.messages.len() <= 8 && !first.messages.is_empty());
@@ -507,6 +507,6 @@ mod tests {
         inbox.close();
         let taken = inbox.take(QueueSelection::CompletionsOnly, Instant::now());
         assert!(taken.closed && taken.lanes[0].1.requests.len() == requests);
-        assert_eq!(inbox.request(QUIET, request()), Err(NodeError::Stopping));
+        assert_eq!(inbox.push_request(QUIET, request()), Err(NodeError::Stopping));
     }
 }

@@ -76,7 +76,7 @@ mod tests {
             while let Some(batch) = replica.take_effects().persist.last() {
                 replica.step(Input::Persisted(batch.number));
             }
-            let index = replica.committed();
+            let index = replica.commit_index();
             replica.step(Input::Applied { index, entries: Vec::new(), leases: Vec::new() });
         }
         replica

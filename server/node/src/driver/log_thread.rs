@@ -99,7 +99,7 @@ impl LogThread {
                     | LogTask::ReadFragments(_)
                     | LogTask::DiscardSetAside => {
                         self.write(mem::take(&mut commit))?;
-                        self.activity.clone().during(|| self.perform(task))?;
+                        self.activity.clone().track(|| self.perform(task))?;
                     }
                 }
             }
@@ -115,13 +115,13 @@ impl LogThread {
         }
         let sync = commit.forces_sync || (commit.must_sync && self.fsync == Fsync::Always);
         let started = Instant::now();
-        self.activity.during(|| self.store.write(&commit.batches, sync))?;
+        self.activity.track(|| self.store.write(&commit.batches, sync))?;
         if sync {
             self.metrics.fsync.observe(started.elapsed());
         }
         let compactions = commit.batches.iter().filter(|batch| batch.compact.is_some()).count();
         self.metrics.compactions.add(compactions as u64);
-        self.inbox.complete([commit.completion()], Urgency::Now);
+        self.inbox.push_completions([commit.completion()], Urgency::Now);
         Ok(())
     }
 
@@ -168,7 +168,7 @@ impl LogThread {
                 unreachable!("writes are committed, not performed one by one")
             }
         };
-        self.inbox.complete([completion], Urgency::Now);
+        self.inbox.push_completions([completion], Urgency::Now);
         Ok(())
     }
 }

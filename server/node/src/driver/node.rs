@@ -22,7 +22,7 @@ use server_core::watch::{Watch, WatchError, WatchLimits};
 use tokio::sync::oneshot;
 
 use super::administration::{Administer, Administered};
-use super::apply_thread::{ApplyThread, Machines, MachinesConfig, sizes};
+use super::apply_thread::{ApplyThread, Machines, MachinesConfig, state_sizes};
 use super::changes::{Changes, complete_configuration, replica_config};
 use super::core_thread::{CoreThread, Outbox, PeerSender, RequestIds};
 use super::critical_thread;
@@ -172,7 +172,12 @@ impl Node {
             .then(|| Scrubber::new(Instant::now(), &config.replica, Arc::clone(&config.metrics)));
         let (space, scrubbed) = on_disk.map(|disk| (disk.space, disk.scrubbed)).unzip();
         let space_keeper = space.clone().map(|space| {
-            SpaceKeeper::new(space, &config.replica, Arc::clone(&config.metrics), sizes(&machines))
+            SpaceKeeper::new(
+                space,
+                &config.replica,
+                Arc::clone(&config.metrics),
+                state_sizes(&machines),
+            )
         });
         let directory = Arc::new(directory);
         let inbox = Arc::new(Inbox::default());
@@ -275,7 +280,7 @@ fn recover<S: StateStores>(
     let log_bytes = log_budget.share_at_start(known.len());
     for group in known {
         let (machine, recovered) = stores.open(group, machines_config, log_bytes)?;
-        let AddedState { mut state, watches, snapshots, staging } = machine.added()?;
+        let AddedState { mut state, watches, snapshots, staging } = machine.added_state()?;
         complete_configuration(&mut state, &recovered.log, &config.addresses);
         let applied = state.position.index;
         let (node, entries) = (config.replica.id, recovered.log.entries.len());
@@ -288,8 +293,8 @@ fn recover<S: StateStores>(
         let layer = config.layers.replica(group);
         let mut hosted = Hosted::new(group, replica, layer, config.replica.election_ticks);
         hosted.snapshots = snapshots;
-        directory.insert(group, hosted.watch(), watches, staging);
-        directory.set_repairs(group, hosted.replica().repairs());
+        directory.insert(group, hosted.subscribe_status(), watches, staging);
+        directory.set_repairs(group, hosted.replica().repair_status());
         groups.insert(group, hosted);
         machines.insert(group, machine);
     }
@@ -347,8 +352,10 @@ impl NodeHandle {
     pub async fn read_local(&self, group: GroupId, query: Query) -> Result<ReadReply, NodeError> {
         let (reply, answer) = oneshot::channel();
         let reply = ReplyTo::caller(reply);
-        self.inbox
-            .request(group, Request::LocalRead(PendingRead { query, segments: None, reply }))?;
+        self.inbox.push_request(
+            group,
+            Request::LocalRead(PendingRead { query, segments: None, reply }),
+        )?;
         answer.await.unwrap_or(Err(NodeError::Lost))
     }
 
@@ -366,7 +373,7 @@ impl NodeHandle {
             ReadMode::Linearizable => Request::Read(read),
             ReadMode::Local => Request::LocalRead(read),
         };
-        self.inbox.request(group, request)?;
+        self.inbox.push_request(group, request)?;
         answer.await.unwrap_or(Err(NodeError::Lost))
     }
 
@@ -388,7 +395,7 @@ impl NodeHandle {
         let requests = requests
             .into_iter()
             .map(|(tag, group, ask)| (group, request(ask, Arc::clone(sink), tag)));
-        self.inbox.requests(requests.collect());
+        self.inbox.push_requests(requests.collect());
     }
 
     /// Sends one request. Unless that fails, `sink` gets the answer.
@@ -402,7 +409,7 @@ impl NodeHandle {
             request @ (Request::Write { .. } | Request::Read(_)) => {
                 self.inbox.request_with_others(group, request).await
             }
-            request => self.inbox.request(group, request),
+            request => self.inbox.push_request(group, request),
         }
     }
 
@@ -414,7 +421,7 @@ impl NodeHandle {
         range: KeyRange,
         start_revision: u64,
     ) -> Result<Watch, WatchError> {
-        let hub = self.directory.watches(group).ok_or(WatchError::NotHosted)?;
+        let hub = self.directory.watch_hub(group).ok_or(WatchError::NotHosted)?;
         hub.watch(range, start_revision)
     }
 
@@ -422,7 +429,7 @@ impl NodeHandle {
     pub async fn keep_alive(&self, group: GroupId, lease: u64) -> Result<KeptAlive, NodeError> {
         let (reply, answer) = oneshot::channel();
         let reply = ReplyTo::caller(reply);
-        self.inbox.request(group, Request::KeepAlive { lease, reply })?;
+        self.inbox.push_request(group, Request::KeepAlive { lease, reply })?;
         answer.await.unwrap_or(Err(NodeError::Lost))
     }
 
@@ -433,7 +440,7 @@ impl NodeHandle {
         what: Administer,
     ) -> Result<Administered, NodeError> {
         let (reply, answer) = oneshot::channel();
-        self.inbox.request(group, Request::Administer { what, reply })?;
+        self.inbox.push_request(group, Request::Administer { what, reply })?;
         answer.await.unwrap_or(Err(NodeError::Lost))
     }
 
@@ -464,12 +471,12 @@ impl NodeHandle {
         message: eraftpb::Message,
         received: ReceivedSnapshot,
     ) -> bool {
-        self.inbox.snapshot(group, IncomingSnapshot { message, received })
+        self.inbox.push_snapshot(group, IncomingSnapshot { message, received })
     }
 
     /// Takes a message from a peer. Returns false if it was dropped because too many wait.
     pub fn deliver(&self, group: GroupId, message: eraftpb::Message) -> bool {
-        self.inbox.message(group, message)
+        self.inbox.push_message(group, message)
     }
 
     /// Adds a replica of a group to this node. The node also hosts it after restarts.
@@ -495,7 +502,7 @@ impl NodeHandle {
         change: impl FnOnce(ChangeReply) -> GroupChange,
     ) -> Result<(), GroupError> {
         let (reply, answer) = oneshot::channel();
-        self.inbox.change(change(reply))?;
+        self.inbox.push_group_change(change(reply))?;
         answer.await.unwrap_or(Err(GroupError::Stopping))
     }
 
@@ -510,13 +517,13 @@ impl NodeHandle {
     }
 
     /// The repairs that the replica of a group knows of.
-    pub fn repairs(&self, group: GroupId) -> Repairs {
-        self.directory.repairs(group)
+    pub fn repair_status(&self, group: GroupId) -> Repairs {
+        self.directory.repair_status(group)
     }
 
     /// Is the replica of a group without its data: under repair, or receiving a snapshot?
     pub(crate) fn lacks_data(&self, group: GroupId) -> bool {
-        self.directory.repairs(group).own.is_some() || self.directory.receives_snapshot(group)
+        self.directory.repair_status(group).own.is_some() || self.directory.receives_snapshot(group)
     }
 
     /// Does the storage of this node not answer?
@@ -537,7 +544,7 @@ impl NodeHandle {
     }
 
     /// The number of messages that were dropped because this node has no replica of their group.
-    pub fn strays(&self) -> u64 {
-        self.directory.strays()
+    pub fn stray_message_count(&self) -> u64 {
+        self.directory.stray_message_count()
     }
 }

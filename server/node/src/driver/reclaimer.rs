@@ -133,7 +133,12 @@ impl Reclaimer {
     }
 
     /// A compaction has ended.
-    pub(super) fn compacted(&mut self, now: Instant, compacted: Compacted, mut parts: Parts<'_>) {
+    pub(super) fn on_compacted(
+        &mut self,
+        now: Instant,
+        compacted: Compacted,
+        mut parts: Parts<'_>,
+    ) {
         let Step::Compaction { group } = self.step else { return };
         self.step = Step::NextVisit;
         let Some(hosted) = parts.groups.get_mut(group) else { return };
@@ -217,7 +222,7 @@ impl Reclaimer {
 
     fn await_snapshot(&mut self, now: Instant, parts: &mut Parts<'_>) {
         let Step::Snapshot { group, after, deadline, is_requested } = self.step else { return };
-        let Some(hosted) = parts.groups.touch(group) else {
+        let Some(hosted) = parts.groups.get_for_input(group) else {
             self.step = Step::NextVisit;
             return;
         };
@@ -250,7 +255,7 @@ impl Reclaimer {
 
     fn cut_logs(&mut self, parts: &mut Parts<'_>) {
         self.cuts.retain(|group, index| {
-            let Some(hosted) = parts.groups.touch(*group) else { return false };
+            let Some(hosted) = parts.groups.get_for_input(*group) else { return false };
             let replica = hosted.replica();
             let before = replica.log_bytes();
             let is_done = replica.drop_log_tail(*index);

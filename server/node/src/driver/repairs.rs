@@ -14,7 +14,7 @@ use super::hosted::HostedGroups;
 pub(super) fn add_fragments(log: &mut dyn LogStore, groups: &mut HostedGroups) {
     let damaged = groups.iter_mut().filter_map(|(group, hosted)| {
         let replica = hosted.replica();
-        replica.is_under_repair().then(|| (group, replica.committed()))
+        replica.is_under_repair().then(|| (group, replica.commit_index()))
     });
     let wanted: BTreeMap<GroupId, LogIndex> = damaged.collect();
     if !wanted.is_empty() {
@@ -24,7 +24,7 @@ pub(super) fn add_fragments(log: &mut dyn LogStore, groups: &mut HostedGroups) {
 
 fn hand_over(fragments: Fragments, groups: &mut HostedGroups) {
     for (group, fragments) in fragments {
-        if let Some(hosted) = groups.touch(group) {
+        if let Some(hosted) = groups.get_for_input(group) {
             hosted.replica().add_fragments(fragments);
         }
     }

@@ -113,7 +113,7 @@ impl ScrubRepair {
     }
 
     /// Reads a peer's message, and returns the answer if it is a question.
-    pub(super) fn hear(
+    pub(super) fn handle_message(
         &mut self,
         group: GroupId,
         replica: &Replica,

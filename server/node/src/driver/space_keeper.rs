@@ -68,7 +68,7 @@ impl SpaceKeeper {
             entries_awaited: BTreeSet::new(),
             next_entries: now,
         };
-        keeper.measured(now, sizes);
+        keeper.on_sizes_measured(now, sizes);
         keeper
     }
 
@@ -94,7 +94,7 @@ impl SpaceKeeper {
 
     /// The nodes with exhausted disks that writes can do without, because the other active voters are a majority.
     fn dispensable(&self, hosted: &mut Hosted) -> Vec<NodeId> {
-        let exhausted = self.ledger.exhausted();
+        let exhausted = self.ledger.exhausted_nodes();
         if exhausted.is_empty() {
             return exhausted;
         }
@@ -117,7 +117,7 @@ impl SpaceKeeper {
     }
 
     /// Adds this node's report of its free space to an outgoing message.
-    pub(super) fn report(&self, group: GroupId, message: &mut eraftpb::Message) {
+    pub(super) fn attach_report(&self, group: GroupId, message: &mut eraftpb::Message) {
         if Report::travels_on(message)
             && let Some(room) = self.room
             && let Some(report) = Report::new(room, self.reclaimer.awaits_entry() == Some(group))
@@ -127,10 +127,10 @@ impl SpaceKeeper {
     }
 
     /// Reads the report of free space in a peer's message.
-    pub(super) fn hear(&mut self, group: GroupId, message: &eraftpb::Message) {
+    pub(super) fn record_peer_report(&mut self, group: GroupId, message: &eraftpb::Message) {
         if Report::travels_on(message) {
             let report = Report::of(message);
-            self.ledger.set(Instant::now(), NodeId(message.from), report.map(Report::room));
+            self.ledger.set_room(Instant::now(), NodeId(message.from), report.map(Report::room));
             if report.is_some_and(|report| report.awaits_entry) {
                 self.entries_awaited.insert(group);
             }
@@ -138,7 +138,7 @@ impl SpaceKeeper {
     }
 
     /// Computes the space left for writes from the sizes of the states.
-    pub(super) fn measured(&mut self, now: Instant, sizes: BTreeMap<GroupId, StateSize>) {
+    pub(super) fn on_sizes_measured(&mut self, now: Instant, sizes: BTreeMap<GroupId, StateSize>) {
         let states = sizes.values().copied().sum();
         let disk = disk_room(self.config.limits, self.config.disk.free_bytes(), states);
         let quota = quota_room(self.config.limits, states);
@@ -154,8 +154,8 @@ impl SpaceKeeper {
         metrics.quota_is_used_up.set(is_used_up(quota).into());
         self.room = room;
         let largest = sizes.values().map(|size| size.bytes()).max();
-        self.config.addition.measured(room, largest.unwrap_or(0));
-        self.ledger.measured(now, room);
+        self.config.addition.record_measurement(room, largest.unwrap_or(0));
+        self.ledger.record_measurement(now, room);
         self.sizes = Some(sizes);
         self.next_measurement = Some(now + MEASURE_INTERVAL);
     }
@@ -180,7 +180,9 @@ impl SpaceKeeper {
         if !awaited.is_empty() && self.next_entries <= now {
             self.next_entries = now + ENTRY_INTERVAL;
             for group in awaited {
-                if let Some(hosted) = groups.touch(group).filter(|hosted| hosted.is_leader()) {
+                if let Some(hosted) =
+                    groups.get_for_input(group).filter(|hosted| hosted.is_leader())
+                {
                     // No lease has this id, so the command changes nothing, in any version.
                     let nothing = Command::RevokeLease(RevokeLease { lease: 0 });
                     let command = LogCommand::new(0, 0, nothing);

@@ -114,7 +114,7 @@ async fn a_replica_without_a_leader_takes_back_more_fragments_than_fit_into_a_pa
     drop(store);
     let replaced = log.record_of(GROUP, LogIndex(20)).unwrap();
     log.open().unwrap().write(&[batch(20, 10)], true).unwrap();
-    log.flip(&replaced);
+    log.flip_bit(&replaced);
     assert_eq!(log.open().unwrap().load(GROUP).unwrap().entries, []);
     run_until(&log, EngineKind::Raft, 1, |seen| seen.last == LogIndex(20)).await;
 }
@@ -123,7 +123,7 @@ async fn a_replica_without_a_leader_takes_back_more_fragments_than_fit_into_a_pa
 async fn the_only_member_ends_its_doubt_and_gives_new_entries_a_checksum() {
     for engine in [EngineKind::Raft, EngineKind::Solo] {
         let log = stored_log(1, 1, 10);
-        log.tear(log.open().unwrap(), batch(2, 10));
+        log.tear_write(log.open().unwrap(), batch(2, 10));
         let stored = || log.open().unwrap().load(GROUP).unwrap();
         assert!(Repair::of(&stored().hard_state).is_some());
         let (node, _) = run_until(&log, engine, 1, |seen| seen.leads).await;

@@ -17,7 +17,7 @@ const REMEMBERED_TIMEOUTS: f64 = 3.0;
 pub(super) struct Activity(Arc<AtomicU64>);
 
 impl Activity {
-    pub(super) fn during<T>(&self, operation: impl FnOnce() -> T) -> T {
+    pub(super) fn track<T>(&self, operation: impl FnOnce() -> T) -> T {
         self.0.fetch_add(1, Ordering::Relaxed);
         let result = operation();
         self.0.fetch_add(1, Ordering::Relaxed);
@@ -93,13 +93,13 @@ mod tests {
         let mut watch = StorageWatch::new(10);
         let log = watch.add("log");
         for _ in 0..30 {
-            assert_eq!(log.during(|| watch.advance(1)).current, 0);
+            assert_eq!(log.track(|| watch.advance(1)).current, 0);
         }
-        log.during(|| [watch.advance(1), watch.advance(16)]);
+        log.track(|| [watch.advance(1), watch.advance(16)]);
         assert!(watch.is_stuck());
         let later = watch.advance(20);
         assert_eq!((later.current, later.recent, watch.is_stuck()), (0, 8, false));
-        log.during(|| [watch.advance(1), watch.advance(500)]);
+        log.track(|| [watch.advance(1), watch.advance(500)]);
         assert_eq!(watch.advance(20).recent, 15);
     }
 }

@@ -109,7 +109,7 @@ impl<S: StateStores> Stores<'_, S> {
         end: &RecoveredLog,
         error: StartError,
     ) -> Result<(), StartError> {
-        if !is_lost_state(&error) || !self.on_damage.repairs(&end.hard_state) {
+        if !is_lost_state(&error) || !self.on_damage.should_repair(&end.hard_state) {
             return Err(error);
         }
         let text = error.to_string();
@@ -137,10 +137,10 @@ impl<S: StateStores> Stores<'_, S> {
             self.states.record_loss_if_missing(group).map_err(StateMachineError::from)?;
         }
         let machine = Machine::open(self.states, group, config)?;
-        let applied = machine.machine().applied().index;
+        let applied = machine.machine().last_applied().index;
         let loaded = self.log.load_within(group, applied, log_bytes)?;
         let log = &loaded.log;
-        let waits_for_peers = applied.0 == 0 && self.on_damage.repairs(&log.hard_state);
+        let waits_for_peers = applied.0 == 0 && self.on_damage.should_repair(&log.hard_state);
         if applied < log.base.index && !waits_for_peers {
             return Err(ReplicaError::StateBehindLog { applied, base: log.base.index }.into());
         }

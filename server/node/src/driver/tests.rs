@@ -125,7 +125,7 @@ pub(super) fn replica_config() -> ReplicaConfig {
 
 /// A configuration of nodes 1 to n.
 pub(super) fn nodes(count: u64) -> Configuration {
-    Configuration::first(&(1..=count).map(|node| (NodeId(node), String::new())).collect())
+    Configuration::initial(&(1..=count).map(|node| (NodeId(node), String::new())).collect())
 }
 
 fn start(log: &TestLog, groups: u32) -> Node {
@@ -370,7 +370,7 @@ async fn messages_to_groups_elsewhere_are_dropped_and_counted() {
     for _ in 0..3 {
         assert!(handle.deliver(GroupId(5), eraftpb::Message::default()));
     }
-    eventually("they are counted", || handle.strays() == 3).await;
+    eventually("they are counted", || handle.stray_message_count() == 3).await;
     assert_eq!(handle.groups(), [GroupId(0)]);
 }
 
@@ -382,11 +382,11 @@ fn ticks_to_campaign(group: GroupId) -> usize {
     let state = AppliedState { configuration: nodes(3), ..AppliedState::default() };
     let replica = Replica::new(config, recovered, &state).unwrap();
     let mut hosted = Hosted::new(group, replica, Box::new(NoLayers), 10);
-    let status = hosted.watch();
+    let status = hosted.subscribe_status();
     let campaigns = |hosted: &mut Hosted| {
         hosted.tick();
         drop(hosted.take_effects());
-        hosted.publish(group);
+        hosted.publish_status(group);
         status.borrow().role != Role::Follower
     };
     (1..100).find(|_| campaigns(&mut hosted)).unwrap()

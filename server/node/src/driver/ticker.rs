@@ -19,12 +19,12 @@ impl Ticker {
     }
 
     /// The time of the next tick.
-    pub(super) fn next(&self) -> Instant {
+    pub(super) fn next_tick_time(&self) -> Instant {
         self.next
     }
 
     /// The number of ticks that are due now.
-    pub(super) fn due(&mut self, now: Instant) -> u32 {
+    pub(super) fn take_due_ticks(&mut self, now: Instant) -> u32 {
         let mut due = 0;
         while self.next <= now {
             due += 1;
@@ -47,11 +47,11 @@ mod tests {
     fn ticks_come_once_a_period() {
         let start = Instant::now();
         let mut ticker = Ticker::new(PERIOD, start);
-        assert_eq!(ticker.due(start), 0);
-        assert_eq!(ticker.due(start + PERIOD), 1);
-        assert_eq!(ticker.due(start + PERIOD), 0);
-        assert_eq!(ticker.due(start + PERIOD * 3), 2);
-        assert_eq!(ticker.next(), start + PERIOD * 4);
+        assert_eq!(ticker.take_due_ticks(start), 0);
+        assert_eq!(ticker.take_due_ticks(start + PERIOD), 1);
+        assert_eq!(ticker.take_due_ticks(start + PERIOD), 0);
+        assert_eq!(ticker.take_due_ticks(start + PERIOD * 3), 2);
+        assert_eq!(ticker.next_tick_time(), start + PERIOD * 4);
     }
 
     #[test]
@@ -59,8 +59,8 @@ mod tests {
         let start = Instant::now();
         let mut ticker = Ticker::new(PERIOD, start);
         let resumed = start + Duration::from_secs(3600);
-        assert_eq!(ticker.due(resumed), CATCH_UP_TICKS_MAX);
-        assert_eq!(ticker.due(resumed), 0);
-        assert_eq!(ticker.due(resumed + PERIOD), 1);
+        assert_eq!(ticker.take_due_ticks(resumed), CATCH_UP_TICKS_MAX);
+        assert_eq!(ticker.take_due_ticks(resumed), 0);
+        assert_eq!(ticker.take_due_ticks(resumed + PERIOD), 1);
     }
 }

@@ -30,7 +30,7 @@ pub struct GroupView {
 }
 
 /// All metrics in the text format of OpenMetrics.
-pub fn exposition(
+pub fn render_metrics(
     node: NodeId,
     metrics: &Arc<Metrics>,
     groups: Vec<GroupView>,
@@ -119,7 +119,7 @@ impl Scrape {
         let help = "1 while the replica lacks its state or entries of its log, after damage";
         gauges(encoder, "breakwater_repair", help, repairs)?;
         let lags = self.groups.iter().flat_map(|view| {
-            let lags = self.metrics.group(view.group).lags();
+            let lags = self.metrics.group(view.group).follower_lags();
             lags.into_iter().map(|(peer, lag)| {
                 let mut labels = group(view.group);
                 labels.push(("peer", peer.to_string()));
@@ -144,7 +144,7 @@ impl Scrape {
         let failures = self.groups.iter().flat_map(|view| {
             let measured = self.metrics.group(view.group);
             OPERATIONS.iter().map(move |(operation, name)| {
-                (operation_labels(view.group, name), measured.failures(*operation))
+                (operation_labels(view.group, name), measured.failure_count(*operation))
             })
         });
         let help = "Requests that were refused or given up";
@@ -354,7 +354,7 @@ mod tests {
         let metrics = Arc::new(Metrics::default());
         metrics.group(0).operation(Operation::Put, Duration::from_millis(3));
         metrics.group(0).set_lags([(NodeId(2), 4)].into());
-        let text = exposition(NodeId(1), &metrics, vec![view()]).unwrap();
+        let text = render_metrics(NodeId(1), &metrics, vec![view()]).unwrap();
         for line in [
             r#"raft_replication_lag{node="1",group="0",peer="2"} 4"#,
             r#"raft_request_latency_seconds_count{node="1",group="0",operation="put"} 1"#,
@@ -377,7 +377,7 @@ mod tests {
         let metrics = Arc::new(Metrics::default());
         metrics.refused(Refused::Token);
         metrics.fsync.observe(Duration::from_millis(1));
-        let text = exposition(NodeId(1), &metrics, Vec::new()).unwrap();
+        let text = render_metrics(NodeId(1), &metrics, Vec::new()).unwrap();
         let has = |line: &str| text.lines().any(|it| it == line);
         assert!(has(r#"breakwater_refused_total{node="1",what="token"} 1"#), "{text}");
         assert!(has(r#"breakwater_fsync_seconds_count{node="1"} 1"#), "{text}");

@@ -16,7 +16,7 @@ mod instruments;
 mod registry;
 
 pub(crate) use classic_text::classic_text;
-pub use exposition::{GroupView, exposition};
+pub use exposition::{GroupView, render_metrics};
 pub use instruments::{Counter, Gauge, Histogram};
 pub use registry::{
     GroupMetrics, LIMITS, Metrics, OPERATIONS, Operation, PeerMetrics, REFUSALS, Refused,

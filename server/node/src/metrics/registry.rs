@@ -114,7 +114,7 @@ impl GroupMetrics {
     }
 
     /// An operation was refused or given up.
-    pub fn failure(&self, operation: Operation) {
+    pub fn record_failure(&self, operation: Operation) {
         self.failures[operation as usize].increment();
     }
 
@@ -124,7 +124,7 @@ impl GroupMetrics {
         *self.lags.write().unwrap_or_else(PoisonError::into_inner) = lags;
     }
 
-    pub(super) fn lags(&self) -> BTreeMap<NodeId, u64> {
+    pub(super) fn follower_lags(&self) -> BTreeMap<NodeId, u64> {
         self.lags.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
@@ -132,7 +132,7 @@ impl GroupMetrics {
         &self.latencies[operation as usize]
     }
 
-    pub(super) fn failures(&self, operation: Operation) -> u64 {
+    pub(super) fn failure_count(&self, operation: Operation) -> u64 {
         self.failures[operation as usize].get()
     }
 }
@@ -285,10 +285,10 @@ mod tests {
     fn groups_that_clients_invent_take_no_memory() {
         let metrics = Metrics::default();
         for group in (0..1_000).chain([u32::MAX]) {
-            metrics.group(group).failure(Operation::OpenSession);
+            metrics.group(group).record_failure(Operation::OpenSession);
         }
         assert_eq!(metrics.groups.read().unwrap().len(), SHARDS_MAX as usize);
-        assert_eq!(metrics.group(63).failures(Operation::OpenSession), 1);
+        assert_eq!(metrics.group(63).failure_count(Operation::OpenSession), 1);
     }
 
     #[test]

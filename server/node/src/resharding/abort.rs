@@ -5,7 +5,9 @@ use std::time::{Duration, Instant};
 use server_core::types::{GroupId, NodeId};
 
 use super::Resharding;
-use super::coordinator::{StepError, change_map, current_map, first_leader_elsewhere, leads};
+use super::coordinator::{
+    StepError, change_map, current_map, first_leader_elsewhere, leads_first_group,
+};
 
 /// Interval at which the operator's request checks whether the keys are back.
 const POLL: Duration = Duration::from_millis(20);
@@ -50,7 +52,7 @@ impl Resharding {
         let deadline = Instant::now() + timeout;
         let mut given_up = None;
         while Instant::now() < deadline {
-            if !leads(shared) {
+            if !leads_first_group(shared) {
                 let leader = first_leader_elsewhere(shared);
                 return Err(AbortError::NotLeader { leader });
             }

@@ -7,7 +7,9 @@ use server_core::bootstrap::Founders;
 use server_core::shard::{AddGroupError, Placement, ShardMap};
 use server_core::types::{GroupId, NodeId};
 
-use super::coordinator::{StepError, change_map, current_map, first_leader_elsewhere, leads};
+use super::coordinator::{
+    StepError, change_map, current_map, first_leader_elsewhere, leads_first_group,
+};
 use super::{Resharding, Shared};
 use crate::space::Shortage;
 
@@ -68,7 +70,7 @@ impl Resharding {
     pub(crate) async fn check_room(&self, timeout: Duration) -> Result<(), Shortage> {
         let shared = &*self.0;
         let shards = shared.view.get();
-        let would_begin = leads(shared) && shards.map().migration.is_none();
+        let would_begin = leads_first_group(shared) && shards.map().migration.is_none();
         match shared.node.addition_space().filter(|_| would_begin) {
             Some(space) => space.check(shards.map().groups.len(), timeout).await,
             None => Ok(()),
@@ -95,7 +97,7 @@ impl Resharding {
 }
 
 async fn begin(shared: &Shared) -> Result<GroupId, AddError> {
-    if !leads(shared) {
+    if !leads_first_group(shared) {
         let leader = first_leader_elsewhere(shared);
         return Err(AddError::NotLeader { leader });
     }
@@ -125,7 +127,7 @@ pub fn with_new_group(
         return Err(AddError::NoAddress { node: *node });
     }
     let address = |node| addresses.get(&node).cloned().unwrap_or_default();
-    let mut begun = map.begin(placement, &nodes, address)?;
+    let mut begun = map.with_migration_started(placement, &nodes, address)?;
     if let Some(group) = begun.migration.as_mut().and_then(|it| it.group.as_mut()) {
         for node in group.nodes() {
             let incarnation = founders.incarnation_of(node).ok_or(AddError::Unheard { node })?;

@@ -79,7 +79,7 @@ pub(super) async fn run(shared: &Shared) {
     // The time of the first failure since the last progress.
     let mut failing_since: Option<Instant> = None;
     loop {
-        if !leads(shared) || shared.view.get().map().migration.is_none() {
+        if !leads_first_group(shared) || shared.view.get().map().migration.is_none() {
             record_error(shared, String::new());
             failing_since = None;
             tokio::time::sleep(INTERVAL).await;
@@ -106,7 +106,7 @@ pub(super) async fn run(shared: &Shared) {
 
 /// The time without progress after which the addition is cancelled.
 fn abort_timeout(shared: &Shared) -> Duration {
-    match shared.view.get().creating() {
+    match shared.view.get().group_being_created() {
         Some(_) => CREATION_TROUBLE_MAX,
         None => MOVING_TROUBLE_MAX,
     }
@@ -131,21 +131,21 @@ fn record_error(shared: &Shared, last_error: String) {
 }
 
 /// Does this node lead the first group, as far as it knows?
-pub(super) fn leads(shared: &Shared) -> bool {
-    let first = shared.node.leadership(shared.view.get().first());
+pub(super) fn leads_first_group(shared: &Shared) -> bool {
+    let first = shared.node.leadership(shared.view.get().first_group());
     first.is_some_and(|replica| replica.role == Role::Leader)
 }
 
 /// The known leader of the first group, if it is another node.
 pub(super) fn first_leader_elsewhere(shared: &Shared) -> Option<NodeId> {
-    let first = shared.node.leadership(shared.view.get().first());
+    let first = shared.node.leadership(shared.view.get().first_group());
     first.and_then(|it| it.leader).filter(|it| *it != shared.config.node)
 }
 
 /// The shard map, as the first group has it now.
 pub async fn current_map(shared: &impl Groups) -> Result<ShardMap, StepError> {
     let shards = shared.view().get();
-    let first = shards.first();
+    let first = shards.first_group();
     let question = ShardQuestion::Map(MapQuestion {});
     match shared.question(first, question).await? {
         // The map was never changed, so it is the one that all nodes started with.
@@ -167,12 +167,12 @@ pub async fn change_map(
         version: after.version,
         map: after.encode_map().into(),
     };
-    let first = shared.view().get().first();
+    let first = shared.view().get().first_group();
     let outcome = shared.perform(first, ShardStep::ChangeMap(change)).await?;
     // An earlier attempt whose answer was lost may have succeeded.
     let is_done = outcome.kind() == OutcomeKind::Done || current_map(shared).await? == after;
     if is_done {
-        shared.view().learn(after)?;
+        shared.view().update_if_newer(after)?;
     }
     Ok(is_done)
 }
@@ -181,7 +181,7 @@ pub async fn change_map(
 pub async fn step(shared: &impl Groups) -> Result<(), StepError> {
     let map = current_map(shared).await?;
     let Some(migration) = &map.migration else {
-        shared.view().learn(map)?;
+        shared.view().update_if_newer(map)?;
         return Ok(());
     };
     let (id, group) = (migration.id, migration.group_id());
@@ -190,8 +190,8 @@ pub async fn step(shared: &impl Groups) -> Result<(), StepError> {
     let next = match (migration.stage(), next_source) {
         (MigrationStage::Creating, _) => {
             let reserve = Reserve { migration: id };
-            done(group, &shared.perform(group, ShardStep::Reserve(reserve)).await?)?;
-            map.at(MigrationStage::Moving)
+            ensure_done(group, &shared.perform(group, ShardStep::Reserve(reserve)).await?)?;
+            map.with_stage(MigrationStage::Moving)
         }
         (MigrationStage::Moving, Some(source)) => {
             // A majority of the new group must have this entry before any group gives keys away.
@@ -202,7 +202,7 @@ pub async fn step(shared: &impl Groups) -> Result<(), StepError> {
                 let keys = hand_over(shared, migration, source).await?;
                 let from = source.group;
                 tracing::info!(from = from.0, to = group.0, keys, "moved keys");
-                map.moved(from, keys)
+                map.with_source_moved(from, keys)
             } else {
                 // The keys of one source at most exist twice.
                 let last =
@@ -215,19 +215,19 @@ pub async fn step(shared: &impl Groups) -> Result<(), StepError> {
                 map.hand_over()
             }
         }
-        (MigrationStage::Moving, None) => map.at(MigrationStage::Forgetting),
+        (MigrationStage::Moving, None) => map.with_stage(MigrationStage::Forgetting),
         (MigrationStage::Returning, source) => {
             if let Some(source) = source {
                 serve_again(shared, id, source).await?;
             }
-            map.returned()
+            map.with_keys_returned()
         }
         (MigrationStage::Forgetting, _) => {
             for source in &sources {
                 forget(shared, migration, source).await?;
             }
             tracing::info!(group = group.0, keys = migration.keys, "added a group");
-            map.complete()
+            map.with_migration_complete()
         }
     };
     change_map(shared, &map, next).await?;
@@ -267,7 +267,7 @@ async fn hand_over(
         if bytes > SESSIONS_BYTES_MAX {
             return Err(StepError::LargeAnswer { group: from.0, bytes });
         }
-        done(to, &shared.perform(to, ShardStep::Ingest(ingest)).await?)?;
+        ensure_done(to, &shared.perform(to, ShardStep::Ingest(ingest)).await?)?;
         after = page.next;
         if after == 0 {
             break;
@@ -275,7 +275,7 @@ async fn hand_over(
     }
     let segments = source.leaving.clone();
     let activate = Activate { migration: id, segments, revision_floor };
-    done(to, &shared.perform(to, ShardStep::Activate(activate)).await?)?;
+    ensure_done(to, &shared.perform(to, ShardStep::Activate(activate)).await?)?;
     Ok(keys)
 }
 
@@ -291,7 +291,7 @@ async fn serve_again(
     keep_only(shared, migration, from, union(&source.keep, &source.leaving)).await?;
     let segments = source.leaving.clone();
     let activate = Activate { migration, segments, revision_floor: 0 };
-    done(from, &shared.perform(from, ShardStep::Activate(activate)).await?)?;
+    ensure_done(from, &shared.perform(from, ShardStep::Activate(activate)).await?)?;
     tracing::info!(group = from.0, "serves its keys again");
     Ok(())
 }
@@ -350,7 +350,7 @@ pub(super) fn still_leads(shared: &impl Groups) -> Result<(), StepError> {
     if shared.leads() { Ok(()) } else { Err(StepError::Deposed) }
 }
 
-pub(super) fn done(group: GroupId, outcome: &Outcome) -> Result<(), StepError> {
+pub(super) fn ensure_done(group: GroupId, outcome: &Outcome) -> Result<(), StepError> {
     match outcome.kind() {
         OutcomeKind::Done => Ok(()),
         _ => Err(StepError::OutOfStep { group: group.0 }),
@@ -381,7 +381,7 @@ mod tests {
     impl Machines {
         fn apply(&self, group: GroupId, command: Command) -> Outcome {
             let machine = &mut self.machines.lock().unwrap()[group.0 as usize];
-            let index = LogIndex(machine.applied().index.0 + 1);
+            let index = LogIndex(machine.last_applied().index.0 + 1);
             let data = LogCommand::new(0, 0, command).encode_entry().into();
             let entry = CommittedEntry { index, term: Term(1), data, configuration: None };
             machine.apply(&[entry]).unwrap().entries.remove(0).outcome
@@ -424,7 +424,7 @@ mod tests {
     #[tokio::test]
     async fn the_keys_of_one_source_at_most_exist_twice() {
         let nodes = BTreeSet::from([NodeId(1)]);
-        let first = ShardMap::first(&nodes, 2);
+        let first = ShardMap::initial(&nodes, 2);
         let machine =
             |_| StateMachine::new(MemoryStateStore::default(), Default::default()).unwrap();
         let view = ShardMapCache::new(first.clone()).unwrap();
@@ -435,7 +435,8 @@ mod tests {
             let put = Put { key: key.clone(), ..Put::default() };
             groups.apply(ring.group_of(key), Command::Put(put));
         }
-        let begun = first.begin(&Placement::new(), &nodes, |_| "a".to_owned()).unwrap();
+        let begun =
+            first.with_migration_started(&Placement::new(), &nodes, |_| "a".to_owned()).unwrap();
         assert!(change_map(&groups, &first, begun).await.unwrap());
         while groups.view.get().map().migration.is_some() {
             step(&groups).await.unwrap();

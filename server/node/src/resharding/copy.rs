@@ -11,7 +11,7 @@ use server_core::command::{
 use server_core::shard::Segment;
 use server_core::types::GroupId;
 
-use super::coordinator::{StepError, done, still_leads};
+use super::coordinator::{StepError, ensure_done, still_leads};
 use super::groups::Groups;
 
 /// Maximum number of keys in one request.
@@ -72,7 +72,7 @@ async fn copy_keys(
         let last = page.next.and_then(|last| keys.iter().position(|key| *key == last));
         keys.drain(..last.map_or(count, |last| last + 1));
         let ingest = Ingest { migration, keys: page.keys, sessions: Vec::new() };
-        done(to, &shared.perform(to, ShardStep::Ingest(ingest)).await?)?;
+        ensure_done(to, &shared.perform(to, ShardStep::Ingest(ingest)).await?)?;
     }
     Ok(())
 }
@@ -86,7 +86,7 @@ pub(super) async fn delete(
 ) -> Result<(), StepError> {
     if !keys.is_empty() {
         let forget = ShardStep::Forget(Forget { migration, keys });
-        done(group, &shared.perform(group, forget).await?)?;
+        ensure_done(group, &shared.perform(group, forget).await?)?;
     }
     Ok(())
 }

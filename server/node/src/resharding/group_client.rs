@@ -96,7 +96,7 @@ impl GroupClient {
     }
 
     /// Performs a linearizable query. None if the group is not frozen for it.
-    pub(super) async fn question(
+    pub(super) async fn query_group(
         &self,
         group: GroupId,
         question: ShardQuestion,
@@ -186,7 +186,7 @@ impl GroupClient {
     /// from a member. It may be outdated too.
     pub(super) async fn read_newer_map(&self) -> Option<MapAnswer> {
         let shards = self.view.get();
-        let first = shards.first();
+        let first = shards.first_group();
         let is_newer = |answer: &MapAnswer| answer.version > shards.map().version;
         let query = ShardQuery { question: Some(ShardQuestion::Map(MapQuestion {})) };
         if let Some(replica) = self.node.status(first) {
@@ -229,7 +229,7 @@ impl GroupClient {
         let channel = self.channel(to)?;
         let cluster = self.cluster.clone();
         let message = GroupRequest { cluster, to: to.0, group: group.0, ask: Some(ask) };
-        let request = self.authorized(message);
+        let request = self.authorized_request(message);
         let mut client = GroupsClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
         let reply = client.ask(request).await.map_err(|status| Failed::new(status.to_string()))?;
         let GroupReply { reply } = reply.into_inner();
@@ -241,7 +241,7 @@ impl GroupClient {
         channel.ok_or_else(|| Failed::new(format!("there is no connection to node {to}")))
     }
 
-    pub(super) fn authorized<M>(&self, message: M) -> Request<M> {
+    pub(super) fn authorized_request<M>(&self, message: M) -> Request<M> {
         let mut request = Request::new(message);
         if let Some(authorization) = self.connections.authorization() {
             request.metadata_mut().insert("authorization", authorization);

@@ -3,7 +3,7 @@
 use server_core::command::{Outcome, ShardAnswer, ShardQuestion, ShardStep};
 use server_core::types::GroupId;
 
-use super::coordinator::leads;
+use super::coordinator::leads_first_group;
 use super::{ShardMapCache, Shared};
 
 /// A group could not be reached in time. The request may have been performed.
@@ -45,7 +45,7 @@ impl Groups for Shared {
     }
 
     fn leads(&self) -> bool {
-        leads(self)
+        leads_first_group(self)
     }
 
     fn perform(
@@ -61,6 +61,6 @@ impl Groups for Shared {
         group: GroupId,
         question: ShardQuestion,
     ) -> impl Future<Output = Result<Option<ShardAnswer>, Unreached>> + Send {
-        self.group_client.question(group, question)
+        self.group_client.query_group(group, question)
     }
 }

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use server_core::replica::{MemberRole, ReplicaStatus};
-use server_core::shard::{LedGroup, handover};
+use server_core::shard::{LedGroup, choose_handover};
 use server_core::types::{GroupId, NodeId, Role};
 
 use super::Shared;
@@ -56,9 +56,10 @@ fn wanted(shared: &Shared) -> Option<(GroupId, NodeId)> {
         }
         groups.push(LedGroup { group, leader: status.leader, voters: status.voters });
     }
-    let is_unfit =
-        |to: &NodeId| groups.iter().any(|led| shared.node.repairs(led.group).unfit.contains(to));
-    handover(shared.config.node, &groups).filter(|(_, to)| !is_unfit(to))
+    let is_unfit = |to: &NodeId| {
+        groups.iter().any(|led| shared.node.repair_status(led.group).unfit.contains(to))
+    };
+    choose_handover(shared.config.node, &groups).filter(|(_, to)| !is_unfit(to))
 }
 
 /// Are all members of a group that this node leads reachable, and is no change of members in

@@ -26,7 +26,7 @@ impl ShardMapCache {
     }
 
     /// Replaces the map by a newer one. An older one is ignored.
-    pub fn learn(&self, map: ShardMap) -> Result<(), NoGroups> {
+    pub fn update_if_newer(&self, map: ShardMap) -> Result<(), NoGroups> {
         if map.version <= self.get().map().version {
             return Ok(());
         }
@@ -57,12 +57,12 @@ mod tests {
 
     #[test]
     fn a_map_is_replaced_only_by_a_newer_one() {
-        let map = ShardMap::first(&[NodeId(1)].into(), 2);
+        let map = ShardMap::initial(&[NodeId(1)].into(), 2);
         let newer = ShardMap { version: 9, ..map.clone() };
         let view = ShardMapCache::new(map.clone()).unwrap();
         let held = view.get();
-        view.learn(newer).unwrap();
-        view.learn(map).unwrap();
+        view.update_if_newer(newer).unwrap();
+        view.update_if_newer(map).unwrap();
         assert_eq!((held.map().version, view.get().map().version), (1, 9));
     }
 }

@@ -38,7 +38,7 @@ pub(super) async fn run(shared: &Shared) {
 async fn look(shared: &Shared) -> Result<(), String> {
     if let Some(answer) = shared.group_client.read_newer_map().await {
         let map = ShardMap::decode_map(&answer.map).map_err(|error| error.to_string())?;
-        shared.view.learn(map).map_err(|error| error.to_string())?;
+        shared.view.update_if_newer(map).map_err(|error| error.to_string())?;
     }
     let shards = shared.view.get();
     if let Some(space) = shared.node.addition_space() {
@@ -47,7 +47,7 @@ async fn look(shared: &Shared) -> Result<(), String> {
     }
     let config = &shared.config;
     let is_removed = |group| shared.node.status(group).is_some_and(|it| it.removed);
-    for group in surplus(config.node, &shared.node.groups(), &shards, is_removed) {
+    for group in surplus_groups(config.node, &shared.node.groups(), &shards, is_removed) {
         match shared.node.remove_group(group).await {
             Ok(()) | Err(GroupError::NotHosted(_) | GroupError::Changing(_)) => {}
             Err(error) => return Err(error.to_string()),
@@ -69,7 +69,8 @@ async fn confirmed_missing(shared: &Shared) -> Result<Vec<(GroupId, Configuratio
     let config = &shared.config;
     let founders = shared.group_client.connections.founders();
     let hosted = shared.node.groups();
-    let absent = || missing(config.node, config.joins, founders, &hosted, &shared.view.get());
+    let absent =
+        || missing_groups(config.node, config.joins, founders, &hosted, &shared.view.get());
     if absent().is_empty() {
         return Ok(Vec::new());
     }
@@ -79,7 +80,7 @@ async fn confirmed_missing(shared: &Shared) -> Result<Vec<(GroupId, Configuratio
 
 /// The hosted groups that this node was removed from, according to both the replica and the map,
 /// and those whose addition was cancelled.
-pub fn surplus(
+pub fn surplus_groups(
     node: NodeId,
     hosted: &[GroupId],
     shards: &Shards,
@@ -98,7 +99,7 @@ pub fn surplus(
 /// The groups of which this node lacks a replica, with their first configurations. A founder of a
 /// group starts with the group's first configuration. Any other member starts with none and gets a
 /// snapshot, also a founder that lost its data.
-pub fn missing(
+pub fn missing_groups(
     node: NodeId,
     joins: bool,
     founders: &Founders,
@@ -114,7 +115,7 @@ pub fn missing(
         if group.addresses.contains_key(&own) && !group.left.contains(&own) && was_there {
             let founders = group.addresses.iter();
             let founders = founders.map(|(node, at)| (NodeId(*node), at.clone())).collect();
-            return Some((id, Configuration::first(&founders)));
+            return Some((id, Configuration::initial(&founders)));
         }
         let is_wanted = group.members.contains(&own) || joins;
         is_wanted.then(|| (id, Configuration::default()))

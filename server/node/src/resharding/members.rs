@@ -55,7 +55,7 @@ impl GroupClient {
             return done.map(drop).map_err(|error| Failed::new(error.to_string()));
         }
         let mut client = AdminClient::new(self.channel(leader)?);
-        let list = self.authorized(ListMembersRequest { group: group.0 });
+        let list = self.authorized_request(ListMembersRequest { group: group.0 });
         let list = client.list_members(list).await.map_err(failed_at)?.into_inner();
         let votes = |member: &&Member| ["leader", "voter"].contains(&&member.role[..]);
         let voters = list.members.iter().filter(votes).map(|member| NodeId(member.node));
@@ -65,7 +65,7 @@ impl GroupClient {
         let timeout_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX).max(1);
         let change = Some(to_wire(change));
         let request = ChangeMembersRequest { group: group.0, change, timeout_ms };
-        let changed = client.change_members(self.authorized(request)).await;
+        let changed = client.change_members(self.authorized_request(request)).await;
         changed.map(drop).map_err(failed_at)
     }
 }

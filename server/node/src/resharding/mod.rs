@@ -71,7 +71,7 @@ pub use add::{AddError, with_new_group};
 pub use coordinator::{StepError, change_map, current_map, step};
 pub use groups::{Groups, Unreached};
 pub use map_cache::ShardMapCache;
-pub use map_follower::{missing, surplus};
+pub use map_follower::{missing_groups, surplus_groups};
 pub use rebalance::{Nodes, RebalanceError};
 pub(crate) use scan_part::{PartError, PartQuery};
 pub use service::GroupsService;
@@ -112,7 +112,7 @@ struct Shared {
 impl Shared {
     async fn confirm_map(&self) -> Result<(), StepError> {
         let map = current_map(self).await?;
-        Ok(self.view.learn(map)?)
+        Ok(self.view.update_if_newer(map)?)
     }
 }
 
@@ -152,7 +152,7 @@ impl Resharding {
     }
 
     /// A description of the group addition in progress; empty if there is none.
-    pub fn progress(&self) -> String {
+    pub fn describe_progress(&self) -> String {
         let shards = self.0.view.get();
         let Some(migration) = &shards.map().migration else { return String::new() };
         let last_error = self.0.last_error.lock().unwrap_or_else(PoisonError::into_inner);

@@ -9,11 +9,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use server_core::replica::MemberChange;
-use server_core::shard::{Placement, REPLICAS_MAX, place};
+use server_core::shard::{Placement, REPLICAS_MAX, place_replicas};
 use server_core::types::{GroupId, NodeId};
 
 use super::add::voters_and_addresses;
-use super::coordinator::{StepError, change_map, current_map, first_leader_elsewhere, leads};
+use super::coordinator::{
+    StepError, change_map, current_map, first_leader_elsewhere, leads_first_group,
+};
 use super::{Resharding, Shared};
 
 /// The nodes among which replicas are spread.
@@ -68,7 +70,7 @@ impl Resharding {
         deadline: Instant,
     ) -> Result<usize, RebalanceError> {
         let shared = &*self.0;
-        if !leads(shared) {
+        if !leads_first_group(shared) {
             let leader = first_leader_elsewhere(shared);
             return Err(RebalanceError::NotLeader { leader });
         }
@@ -111,7 +113,7 @@ impl Resharding {
     /// Stores the members of a group in the map after a change by an operator, so that the map is
     /// right even while they are down. A member that was removed stays in the map unless another
     /// one replaced it, because it may return.
-    pub async fn remember(&self, group: GroupId, change: &MemberChange) {
+    pub async fn store_members(&self, group: GroupId, change: &MemberChange) {
         let (add, remove) = match change {
             MemberChange::Add { node, .. } => (*node, None),
             MemberChange::Replace { old, new, .. } => (*new, Some(*old)),
@@ -130,7 +132,7 @@ impl Resharding {
 /// The changes after which replicas are spread evenly.
 fn moves(placement: &Placement, nodes: &BTreeSet<NodeId>) -> Vec<Moves> {
     let groups = placement.keys().copied().collect();
-    let wanted = place(placement, nodes, &groups, REPLICAS_MAX);
+    let wanted = place_replicas(placement, nodes, &groups, REPLICAS_MAX);
     let moves = wanted.into_iter().map(|(group, wanted)| {
         let present = placement.get(&group).map_or(&[][..], Vec::as_slice);
         let lacks = |list: &[NodeId], node: &NodeId| !list.contains(node);
@@ -178,7 +180,7 @@ async fn note_members(
     let map = current_map(shared).await.map_err(step)?;
     let Some(after) = map.with_members(group, add, remove) else {
         // Another node may have changed the map a moment ago.
-        return shared.view.learn(map).map_err(|error| step(error.into()));
+        return shared.view.update_if_newer(map).map_err(|error| step(error.into()));
     };
     if change_map(shared, &map, after).await.map_err(step)? {
         Ok(())

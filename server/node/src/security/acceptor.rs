@@ -179,7 +179,7 @@ impl Acceptor {
         loop {
             let (room, accepted) = tokio::select! {
                 () = ready.closed() => return,
-                next = async { (limiter.room().await, listener.next().await) } => next,
+                next = async { (limiter.wait_for_room().await, listener.next().await) } => next,
             };
             let stream = match accepted {
                 Some(Ok(stream)) => stream,

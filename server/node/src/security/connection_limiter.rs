@@ -128,7 +128,7 @@ impl ConnectionLimiter {
     }
 
     /// Waits until there is room for one more socket, even if it is over the limit.
-    pub(super) async fn room(&self) -> OwnedSemaphorePermit {
+    pub(super) async fn wait_for_room(&self) -> OwnedSemaphorePermit {
         let permit = Arc::clone(&self.overflow_sockets).acquire_owned().await;
         permit.expect("the semaphore is never closed")
     }
@@ -224,7 +224,7 @@ impl ConnectionHandle {
         self.set_deadline(Instant::now() + REFUSAL_TIMEOUT);
     }
 
-    pub(crate) fn unread(&self) -> &UnreadReplies {
+    pub(crate) fn unread_replies(&self) -> &UnreadReplies {
         &self.0.unread
     }
 

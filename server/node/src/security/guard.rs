@@ -32,7 +32,7 @@ pub enum Caller {
 
 impl Caller {
     /// Does the sender have this right?
-    pub fn may(self, right: Right) -> bool {
+    pub fn has_right(self, right: Right) -> bool {
         match self {
             Caller::Client(own) => own >= right,
             Caller::Peer => true,
@@ -41,7 +41,7 @@ impl Caller {
 
     /// Checks whether the sender of a pipeline may perform this operation.
     pub(crate) fn admit_operation(self, request: &Request) -> Result<(), Denial> {
-        match (self, Route::Pipelined(request).need()) {
+        match (self, Route::Pipelined(request).required_access()) {
             (Caller::Peer, _) | (Caller::Client(_), Need::Nothing) => Ok(()),
             (Caller::Client(own), Need::Right(right)) => check_role(own, right),
             (Caller::Client(_), Need::Peer) => {
@@ -110,7 +110,7 @@ impl Guard {
         route: Route<'_>,
         authorization: Option<&[u8]>,
     ) -> Result<Caller, Denial> {
-        match route.need() {
+        match route.required_access() {
             Need::Nothing => Ok(Caller::Client(Right::Read)),
             Need::Right(right) => self.admit_right(port, right, authorization),
             Need::Peer => self.admit_peer(port, authorization),
@@ -119,7 +119,7 @@ impl Guard {
 
     /// Is this gRPC method served on a connection over the limit?
     pub(crate) fn is_served_over_limit(path: &str) -> bool {
-        matches!(Route::Grpc(path).need(), Need::Nothing | Need::Peer)
+        matches!(Route::Grpc(path).required_access(), Need::Nothing | Need::Peer)
     }
 
     /// Checks whether a client has this right.

@@ -32,10 +32,10 @@ pub(super) enum Need {
 impl Route<'_> {
     /// Is the route served without any credentials?
     pub(crate) fn is_public(self) -> bool {
-        self.need() == Need::Nothing
+        self.required_access() == Need::Nothing
     }
 
-    pub(super) fn need(self) -> Need {
+    pub(super) fn required_access(self) -> Need {
         match self {
             Route::Grpc(path) => {
                 let parts = path.strip_prefix('/').and_then(|path| path.split_once('/'));
@@ -111,7 +111,7 @@ mod tests {
             Route::Http(&Method::POST, "/v1/kv/key"),
             Route::Http(&Method::DELETE, "/v1/kv"),
         ] {
-            assert_eq!(route.need(), Need::Right(Right::Admin), "{route:?}");
+            assert_eq!(route.required_access(), Need::Right(Right::Admin), "{route:?}");
         }
     }
 }

@@ -155,7 +155,7 @@ pub struct Credential {
 
 impl Credential {
     /// Returns when the token does not give this right any more.
-    pub async fn loses(self, right: Right) {
+    pub async fn wait_until_revoked(self, right: Right) {
         let mut changes = self.tokens.changes.subscribe();
         while self.tokens.right(&self.token) >= Some(right) {
             // `self` holds the sender, so this cannot fail.

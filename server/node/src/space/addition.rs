@@ -38,7 +38,7 @@ pub struct Shortage {
 
 impl AdditionSpace {
     /// Records a measurement of this node.
-    pub(crate) fn measured(&self, room: Option<Room>, largest_state_bytes: u64) {
+    pub(crate) fn record_measurement(&self, room: Option<Room>, largest_state_bytes: u64) {
         self.0.send_modify(|facts| {
             facts.measurements += 1;
             facts.room = room;
@@ -85,11 +85,11 @@ mod tests {
     #[tokio::test]
     async fn a_measurement_that_began_after_the_request_decides() {
         let space = AdditionSpace::default();
-        space.measured(room(90), 10);
+        space.record_measurement(room(90), 10);
         let measure = async {
-            space.measured(room(80), 20);
+            space.record_measurement(room(80), 20);
             tokio::task::yield_now().await;
-            space.measured(room(10), 90);
+            space.record_measurement(room(10), 90);
         };
         let check = space.check(2, Duration::from_secs(60));
         let (checked, ()) = tokio::join!(biased; check, measure);
@@ -99,7 +99,7 @@ mod tests {
     #[tokio::test]
     async fn the_last_measurement_decides_after_the_timeout() {
         let space = AdditionSpace::default();
-        space.measured(room(10), 90);
+        space.record_measurement(room(10), 90);
         assert_eq!(space.check(2, Duration::ZERO).await.unwrap_err().needed_bytes, 30);
     }
 }

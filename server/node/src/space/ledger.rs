@@ -73,16 +73,16 @@ impl SpaceLedger {
     }
 
     /// Records a new measurement of this node, and forgets the reports of silent peers.
-    pub(crate) fn measured(&mut self, now: Instant, room: Option<Room>) {
+    pub(crate) fn record_measurement(&mut self, now: Instant, room: Option<Room>) {
         self.admitted_before.rotate_left(1);
         self.admitted_before[SETTLING_MEASUREMENTS - 1] = self.admitted;
-        self.set(now, self.node, room);
+        self.set_room(now, self.node, room);
         let lifetime = self.report_lifetime;
         self.rooms.retain(|_, known| now.saturating_duration_since(known.heard) < lifetime);
     }
 
     /// Records the space left on a node; `None` means plenty.
-    pub(crate) fn set(&mut self, now: Instant, node: NodeId, room: Option<Room>) {
+    pub(crate) fn set_room(&mut self, now: Instant, node: NodeId, room: Option<Room>) {
         let settled = self.admitted_before[0];
         match room {
             Some(room) => self.rooms.insert(node, Known { room, heard: now, settled }),
@@ -91,7 +91,7 @@ impl SpaceLedger {
     }
 
     /// The nodes whose disks have lost their reserve.
-    pub(crate) fn exhausted(&self) -> Vec<NodeId> {
+    pub(crate) fn exhausted_nodes(&self) -> Vec<NodeId> {
         self.rooms
             .iter()
             .filter(|(_, known)| known.room.is_exhausted)
@@ -139,13 +139,13 @@ mod tests {
     fn a_full_voter_stops_writes_until_it_has_room_or_falls_silent() {
         let now = Instant::now();
         let mut ledger = SpaceLedger::new(NodeId(1), LIFETIME);
-        ledger.set(now, NodeId(2), room(0));
+        ledger.set_room(now, NodeId(2), room(0));
         assert_eq!(ledger.admit(1, |_, _| true), Err(FULL));
         assert_eq!(ledger.admit(1, |node, _| node != NodeId(2)), Ok(()));
-        ledger.set(now, NodeId(2), None);
+        ledger.set_room(now, NodeId(2), None);
         assert_eq!(ledger.admit(1, |_, _| true), Ok(()));
-        ledger.set(now, NodeId(2), room(0));
-        ledger.measured(now + LIFETIME, None);
+        ledger.set_room(now, NodeId(2), room(0));
+        ledger.record_measurement(now + LIFETIME, None);
         assert_eq!(ledger.admit(1, |_, _| true), Ok(()));
     }
 
@@ -153,13 +153,13 @@ mod tests {
     fn writes_between_measurements_use_up_the_room() {
         let now = Instant::now();
         let mut ledger = SpaceLedger::new(NodeId(1), LIFETIME);
-        ledger.measured(now, room(100));
+        ledger.record_measurement(now, room(100));
         let admitted = (0..100).filter(|_| ledger.admit(30, |_, _| true).is_ok()).count();
         assert_eq!(admitted, 4);
         for _ in 0..SETTLING_MEASUREMENTS {
             let unmeasured = Rejection::AtLimit { limit: "room-bytes", max: 100 };
             assert_eq!(ledger.admit(30, |_, _| true), Err(unmeasured));
-            ledger.measured(now, room(100));
+            ledger.record_measurement(now, room(100));
         }
         assert_eq!(ledger.admit(30, |_, _| true), Ok(()));
     }

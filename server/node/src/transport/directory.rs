@@ -27,7 +27,7 @@ impl Directory {
     }
 
     /// Updates the addresses of a node. An empty address leaves the old one in place.
-    pub fn learn(&self, node: NodeId, said: Advertised) {
+    pub fn update_addresses(&self, node: NodeId, said: Advertised) {
         let mut nodes = self.nodes.write().unwrap_or_else(PoisonError::into_inner);
         let known = nodes.entry(node).or_default();
         if !said.client.is_empty() {
@@ -44,7 +44,7 @@ impl Directory {
     }
 
     /// The address of a node for HTTP clients.
-    pub fn http(&self, node: NodeId) -> Option<String> {
+    pub fn http_address(&self, node: NodeId) -> Option<String> {
         self.get(node, |it| &it.http)
     }
 
@@ -63,11 +63,11 @@ mod tests {
         let said =
             |client: &str, http: &str| Advertised { client: client.into(), http: http.into() };
         let directory = Directory::new([(NodeId(1), said("a:1", ""))].into());
-        assert_eq!(directory.http(NodeId(1)), None);
-        directory.learn(NodeId(1), said("", "a:9"));
-        directory.learn(NodeId(2), said("b:1", ""));
+        assert_eq!(directory.http_address(NodeId(1)), None);
+        directory.update_addresses(NodeId(1), said("", "a:9"));
+        directory.update_addresses(NodeId(2), said("b:1", ""));
         assert_eq!(directory.client(NodeId(1)).as_deref(), Some("a:1"));
-        assert_eq!(directory.http(NodeId(1)).as_deref(), Some("a:9"));
+        assert_eq!(directory.http_address(NodeId(1)).as_deref(), Some("a:9"));
         assert_eq!(directory.client(NodeId(2)).as_deref(), Some("b:1"));
         assert_eq!(directory.client(NodeId(3)), None);
     }

@@ -47,7 +47,7 @@ impl Introduction {
     }
 
     /// The handshake for a stream to this peer.
-    pub(super) fn to(&self, peer: NodeId) -> Handshake {
+    pub(super) fn handshake_for(&self, peer: NodeId) -> Handshake {
         let Greeting { node, incarnation, standing } = self.founders.greeting();
         let standing = match standing {
             Standing::Bootstrapping => WireStanding::Gathering,
@@ -113,7 +113,7 @@ impl HandshakeVerifier {
         let Some(handshake) = first else {
             return Err(self.refuse("the stream does not begin with a handshake".to_owned()));
         };
-        self.meet(handshake, header, connection).await
+        self.admit_meet_request(handshake, header, connection).await
     }
 
     /// Like [`Self::admit`], for the connection of a snapshot. An earlier release does not name its
@@ -137,7 +137,7 @@ impl HandshakeVerifier {
 
     /// Like [`Self::admit`], for a `Meet` request. Its header can introduce a node, or an
     /// address of it, that this node has not found in its log yet.
-    pub(super) async fn meet(
+    pub(super) async fn admit_meet_request(
         &self,
         handshake: Handshake,
         header: MeetHeader,
@@ -180,7 +180,7 @@ impl HandshakeVerifier {
         }
         let Handshake { client_address, http_address, .. } = handshake;
         let advertised = Advertised { client: client_address, http: http_address };
-        self.config.directory.learn(peer.node, advertised);
+        self.config.directory.update_addresses(peer.node, advertised);
         let mut admitted = self.admitted.write().unwrap_or_else(PoisonError::into_inner);
         admitted.insert(peer.node, peer.incarnation);
         if let Some(connection) = connection {
@@ -242,7 +242,7 @@ impl HandshakeVerifier {
     /// Is the sender a known node, or a member of this cluster whose addition this node missed?
     fn is_peer(&self, handshake: &Handshake, header: &MeetHeader) -> bool {
         let from = NodeId(handshake.from);
-        if self.config.peers.knows(from) {
+        if self.config.peers.is_known_member(from) {
             return true;
         }
         let is_member = !header.sender_address.is_empty()

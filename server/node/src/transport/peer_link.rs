@@ -232,7 +232,7 @@ impl LinkTask {
             return end;
         }
         let (frames, outgoing) = mpsc::channel(FRAMES_MAX);
-        let handshake = self.config.introduction.to(self.config.to);
+        let handshake = self.config.introduction.handshake_for(self.config.to);
         let first = Frame { frame: Some(frame::Frame::Handshake(handshake)) };
         frames.try_send(first).expect("the channel is new and has room");
         let mut client = PeerClient::new(channel.clone());
@@ -282,7 +282,7 @@ impl LinkTask {
         let LinkTask { config, queue, bytes, .. } = self;
         let prepared = async {
             meet(config, channel.clone()).await?;
-            config.introduction.founders.bootstrapped().await;
+            config.introduction.founders.wait_for_bootstrap().await;
             Ok(())
         };
         tokio::pin!(prepared);
@@ -347,7 +347,7 @@ async fn connect(config: &LinkConfig) -> Result<Channel, tonic::transport::Error
 /// that is necessary.
 async fn meet(config: &LinkConfig, channel: Channel) -> Result<(), End> {
     let LinkConfig { introduction, to, .. } = config;
-    let mut request = Request::new(introduction.to(*to));
+    let mut request = Request::new(introduction.handshake_for(*to));
     config.meet_header().write(request.metadata_mut());
     config.credentials.authorize(&mut request);
     let mut client = PeerClient::new(channel);
@@ -365,7 +365,7 @@ async fn meet(config: &LinkConfig, channel: Channel) -> Result<(), End> {
     let founders = Arc::clone(&introduction.founders);
     let met = tokio::task::spawn_blocking(move || {
         founders.admit(peer, &named, Direction::Outgoing)?;
-        founders.known_to(peer.node).map_err(NotAdmitted::from)
+        founders.mark_known_to(peer.node).map_err(NotAdmitted::from)
     });
     match met.await {
         Ok(Ok(())) => Ok(()),

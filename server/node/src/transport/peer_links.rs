@@ -162,7 +162,7 @@ impl PeerLinks {
     }
 
     fn review(&mut self, addresses: &BTreeMap<u64, String>) {
-        self.stored.review(addresses, |node, address| {
+        self.stored.mark_outdated(addresses, |node, address| {
             self.queues.get(&node).is_some_and(|link| link.addresses.contains(address))
         });
     }
@@ -230,7 +230,7 @@ impl PeerLinks {
                 sender_address, receiver_address, present_address, old_addresses, ..
             } = header;
             let node = self.config.introduction.node;
-            self.stored.announce(peer, present_address);
+            self.stored.record_announced(peer, present_address);
             if !self.configured.borrow().contains_key(&node) {
                 self.stored.add_old(&old_addresses);
             }
@@ -315,7 +315,7 @@ impl PeerConnections {
     }
 
     /// Is this node a known member of the cluster?
-    pub fn knows(&self, peer: NodeId) -> bool {
+    pub fn is_known_member(&self, peer: NodeId) -> bool {
         self.read().contains_key(&peer) || self.configured.borrow().contains_key(&peer)
     }
 

@@ -94,9 +94,12 @@ impl Peer for PeerService {
         let connection = request.extensions().get::<ConnectionHandle>().cloned();
         self.layers.meet(request.metadata_mut());
         let header = MeetHeader::read(request.metadata());
-        let peer = self.verifier.meet(request.into_inner(), header, connection.as_ref()).await?;
+        let peer = self
+            .verifier
+            .admit_meet_request(request.into_inner(), header, connection.as_ref())
+            .await?;
         let introduction = self.verifier.introduction();
-        let mut answer = Response::new(introduction.to(peer.node));
+        let mut answer = Response::new(introduction.handshake_for(peer.node));
         introduction.header().write(answer.metadata_mut());
         Ok(answer)
     }
@@ -125,7 +128,7 @@ impl Peer for PeerService {
             _ = stopping.wait_for(|stopping| *stopping) => {
                 return Ok(Response::new(StreamEnd {}));
             }
-            () = self.verifier.introduction().founders.bootstrapped() => {}
+            () = self.verifier.introduction().founders.wait_for_bootstrap() => {}
         }
         tracing::debug!(from = from.0, "peer connected");
         loop {

@@ -138,7 +138,7 @@ impl Shared {
         let connected = self.in_time("connecting", proto::client::connect(&endpoint)).await?;
         let channel = connected.map_err(TransferError::Connect)?;
         let (frames, outgoing) = mpsc::channel(FRAMES_MAX);
-        let handshake = self.introduction.to(transfer.to);
+        let handshake = self.introduction.handshake_for(transfer.to);
         let offer = offer(transfer.group, meta, &transfer.message);
         let greeting =
             [snapshot_frame::Frame::Handshake(handshake), snapshot_frame::Frame::Offer(offer)];

@@ -354,7 +354,7 @@ fn introduction(node: NodeId, cluster: &str) -> Introduction {
 }
 
 fn handshake(cluster: &str) -> snapshot_frame::Frame {
-    snapshot_frame::Frame::Handshake(introduction(SENDER, cluster).to(RECEIVER))
+    snapshot_frame::Frame::Handshake(introduction(SENDER, cluster).handshake_for(RECEIVER))
 }
 
 fn offer_with(change: impl FnOnce(&mut proto::raft::SnapshotOffer)) -> snapshot_frame::Frame {
@@ -456,7 +456,7 @@ async fn hostile_frames_are_refused_before_anything_is_received() {
     let foreign = |offer: &mut proto::raft::SnapshotOffer| offer.group = 77;
     let code = refused(vec![handshake("test"), offer_with(foreign)]).await;
     assert_eq!(code, Code::NotFound);
-    let stranger = introduction(NodeId(9), "test").to(RECEIVER);
+    let stranger = introduction(NodeId(9), "test").handshake_for(RECEIVER);
     let odd = [
         vec![offer_with(|_| {})],
         vec![handshake("test"), handshake("test")],

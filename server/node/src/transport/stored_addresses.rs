@@ -46,7 +46,7 @@ impl StoredAddresses {
 
     /// Counts the addresses of a configuration as old, unless it lists this node at its present
     /// address. Addresses that are in use have been accepted before.
-    pub(super) fn review(
+    pub(super) fn mark_outdated(
         &mut self,
         addresses: &BTreeMap<u64, String>,
         is_in_use: impl Fn(NodeId, &String) -> bool,
@@ -74,7 +74,7 @@ impl StoredAddresses {
         });
     }
 
-    pub(super) fn announce(&mut self, peer: NodeId, address: String) {
+    pub(super) fn record_announced(&mut self, peer: NodeId, address: String) {
         self.announced.insert(peer, address);
     }
 
@@ -108,17 +108,17 @@ mod tests {
         let given = [(NodeId(1), "copy:1".to_owned()), (NodeId(2), "copy:2".to_owned())];
         let mut addresses = StoredAddresses::new(NodeId(1), given.into());
         let mut stored = BTreeMap::from([1, 2, 3].map(|node| (node, format!("original:{node}"))));
-        addresses.review(&stored, |_, _| false);
+        addresses.mark_outdated(&stored, |_, _| false);
         stored.extend([(1, "copy:1".to_owned()), (4, "copy:4".to_owned())]);
-        addresses.review(&stored, |_, _| false);
+        addresses.mark_outdated(&stored, |_, _| false);
         let dialled = |it: &StoredAddresses| {
             [2, 3, 4].map(|node| it.to_dial(NodeId(node), &stored[&node]).unwrap_or_default())
         };
         assert_eq!(dialled(&addresses), ["", "", "copy:4"]);
-        addresses.announce(NodeId(2), "copy:2".to_owned());
-        addresses.announce(NodeId(3), "copy:3".to_owned());
+        addresses.record_announced(NodeId(2), "copy:2".to_owned());
+        addresses.record_announced(NodeId(3), "copy:3".to_owned());
         assert_eq!(dialled(&addresses), ["", "copy:3", "copy:4"]);
-        addresses.announce(NodeId(2), "original:2".to_owned());
+        addresses.record_announced(NodeId(2), "original:2".to_owned());
         assert_eq!(dialled(&addresses)[0], "original:2");
     }
 }

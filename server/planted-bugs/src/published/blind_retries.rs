@@ -21,7 +21,7 @@ pub(super) fn without_conditions(
     let first = session.filter(|session| session.sequence == command.sequence);
     let outcome = first.and_then(|session| session.outcome);
     let has_failed = outcome.is_some_and(|outcome| outcome.kind == OutcomeKind::Mismatch as i32);
-    if !has_failed || !switch.acts(TXN_RETRIED_BLINDLY) {
+    if !has_failed || !switch.may_act(TXN_RETRIED_BLINDLY) {
         return Ok(None);
     }
     let blind = Command::Txn(Txn { compare: Vec::new(), ..txn.clone() });

@@ -32,7 +32,7 @@ impl DetachedKeys {
         let Some(mut keys) = self.0.remove(&revoke.lease) else { return Ok(()) };
         let attached = state.lease_keys(revoke.lease)?;
         keys.retain(|key| attached.contains(key));
-        if keys.is_empty() || !switch.acts(LEASE_KEYS_DETACHED) {
+        if keys.is_empty() || !switch.may_act(LEASE_KEYS_DETACHED) {
             return Ok(());
         }
         let lease_keys = keys.into_iter().map(|key| ((revoke.lease, key), false)).collect();

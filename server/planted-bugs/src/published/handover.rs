@@ -6,7 +6,7 @@ use server::types::{RequestId, Term};
 use super::Switch;
 use super::replica::ReplicaBug;
 use crate::benchmark::HANDOVER_NEVER_ENDS;
-use crate::replica::leads;
+use crate::replica::is_leader;
 
 /// A leader that refuses writes from the start of a transfer until it stops leading.
 #[derive(Debug, Default)]
@@ -20,9 +20,9 @@ impl ReplicaBug for EndlessHandover {
     fn admits(&mut self, switch: &Switch, replica: &mut Replica, input: &Input) -> bool {
         if let Input::Write { request, .. } = input
             && self.began_in == Some(replica.term())
-            && leads(replica)
+            && is_leader(replica)
             && !is_handing_over(replica)
-            && switch.acts(HANDOVER_NEVER_ENDS)
+            && switch.may_act(HANDOVER_NEVER_ENDS)
         {
             self.refused.push(*request);
             return false;

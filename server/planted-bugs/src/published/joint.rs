@@ -39,7 +39,7 @@ impl ReplicaBug for JointAtStart {
         if effects.install.is_some() {
             *self = JointAtStart::Running;
         } else if effects.committed.last().is_some_and(|entry| entry.index >= *last) {
-            let fails = *is_joint && switch.acts(JOINT_NOT_RESTORED);
+            let fails = *is_joint && switch.may_act(JOINT_NOT_RESTORED);
             assert!(!fails, "the restored configuration has outgoing voters");
             *self = JointAtStart::Running;
         }

@@ -33,12 +33,12 @@ impl LogStore for PublishedLog {
         bytes_max: u64,
     ) -> Result<RecoveredLog, LogStoreError> {
         let log = self.store.load_end(group, applied, bytes_max)?;
-        if ends_before(&log, applied) && self.switch.acts(SHORT_LOG_REFUSED) {
+        if ends_before(&log, applied) && self.switch.may_act(SHORT_LOG_REFUSED) {
             let index = log.last_index().0 + 1;
             return Err(LogStoreError::Missing { group, index, directory: "log".into() });
         }
         let is_torn = Repair::of(&log.hard_state).is_some_and(|mark| mark.cause == Cause::Doubt);
-        if is_torn && self.switch.acts(TORN_END_REFUSED) {
+        if is_torn && self.switch.may_act(TORN_END_REFUSED) {
             let reason = "the last record is incomplete".to_owned();
             return Err(LogStoreError::Damaged { path: "log".into(), offset: 0, reason });
         }
@@ -81,7 +81,7 @@ impl LogStore for PublishedLog {
     fn write(&mut self, batches: &[LogBatch], sync: bool) -> Result<(), LogStoreError> {
         if batches.len() > 1 {
             let kept = each_index_once(batches);
-            if entries(&kept) < entries(batches) && self.switch.acts(QUEUED_ENTRIES_KEPT) {
+            if entries(&kept) < entries(batches) && self.switch.may_act(QUEUED_ENTRIES_KEPT) {
                 return self.store.write(&kept, sync);
             }
         }

@@ -95,6 +95,6 @@ impl Layers for Published {
     }
 
     fn watch_skips_gap(&self) -> bool {
-        self.has_installed.load(Ordering::Relaxed) && self.switch.acts(WATCH_SKIPS_SNAPSHOT)
+        self.has_installed.load(Ordering::Relaxed) && self.switch.may_act(WATCH_SKIPS_SNAPSHOT)
     }
 }

@@ -13,7 +13,7 @@ use server::state_machine::LeaseChange;
 use super::Switch;
 use super::replica::ReplicaBug;
 use crate::benchmark::OLD_LEADER_REVOKES;
-use crate::replica::leads;
+use crate::replica::is_leader;
 
 /// Ticks after a lease's expiry by which a running leader has proposed to revoke it.
 const GRACE_TICKS: u32 = 5;
@@ -64,7 +64,7 @@ impl OldLeases {
             return;
         }
         for lease in mem::take(&mut self.expired) {
-            if self.leases.contains_key(&lease) && switch.acts(OLD_LEADER_REVOKES) {
+            if self.leases.contains_key(&lease) && switch.may_act(OLD_LEADER_REVOKES) {
                 let revoke = LogCommand::new(0, 0, Command::RevokeLease(RevokeLease { lease }));
                 let entry = Entry { data: revoke.encode_entry().into(), ..Entry::default() };
                 self.proposals.push(Message {
@@ -117,10 +117,10 @@ impl ReplicaBug for OldLeases {
     }
 
     fn after_step(&mut self, _switch: &Switch, replica: &mut Replica) {
-        if self.is_leading == leads(replica) {
+        if self.is_leading == is_leader(replica) {
             return;
         }
-        self.is_leading = leads(replica);
+        self.is_leading = is_leader(replica);
         self.expired.clear();
         for (id, lease) in &mut self.leases {
             if self.is_leading {

@@ -8,7 +8,7 @@ use server::types::RequestId;
 use super::Switch;
 use super::replica::ReplicaBug;
 use crate::benchmark::OVERWRITTEN_ACKED;
-use crate::replica::{done, has_simple_answer};
+use crate::replica::{fake_done_reply, has_simple_answer};
 
 /// A replica that identifies its proposals by index alone, ignoring the term.
 #[derive(Debug, Default)]
@@ -31,9 +31,9 @@ impl ReplicaBug for OverwrittenWrites {
         for (request, reply) in &mut effects.replies {
             if self.open.remove(request)
                 && *reply == Reply::Rejected(Rejection::Overwritten)
-                && switch.acts(OVERWRITTEN_ACKED)
+                && switch.may_act(OVERWRITTEN_ACKED)
             {
-                *reply = done(replica, replica.committed());
+                *reply = fake_done_reply(replica, replica.commit_index());
             }
         }
     }

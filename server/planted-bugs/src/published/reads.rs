@@ -7,7 +7,7 @@ use server::types::{LogIndex, RequestId, Term};
 use super::Switch;
 use super::replica::ReplicaBug;
 use crate::benchmark::READ_BEFORE_COMMIT;
-use crate::replica::leads;
+use crate::replica::is_leader;
 
 /// A new leader that takes its commit index for the read index, although its predecessor may have
 /// committed more.
@@ -33,12 +33,12 @@ impl ReplicaBug for ReadsBeforeCommit {
                 self.succeeds_in = Some(Term(message.term + 1));
             }
             Input::Read { request }
-                if leads(replica)
+                if is_leader(replica)
                     && self.succeeds_in != Some(replica.term())
                     && has_inherited_entries(replica)
-                    && switch.acts(READ_BEFORE_COMMIT) =>
+                    && switch.may_act(READ_BEFORE_COMMIT) =>
             {
-                self.waiting.push(EarlyRead { request: *request, index: replica.committed() });
+                self.waiting.push(EarlyRead { request: *request, index: replica.commit_index() });
                 return false;
             }
             _ => {}

@@ -41,6 +41,6 @@ impl LateRetries {
         let sequence = command.sequence;
         let last = self.writes.insert(command.session, Write { sequence, term });
         last.is_some_and(|last| last.sequence == sequence && last.term < term)
-            && switch.acts(RETRY_AFTER_ELECTION)
+            && switch.may_act(RETRY_AFTER_ELECTION)
     }
 }

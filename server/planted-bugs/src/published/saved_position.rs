@@ -32,7 +32,7 @@ impl SavedPosition {
         match load(&self.directory) {
             // An empty state may be a lost one, which the store builds again.
             Some(applied)
-                if found.0 > 0 && applied.index > found && switch.acts(POSITION_APART) =>
+                if found.0 > 0 && applied.index > found && switch.may_act(POSITION_APART) =>
             {
                 state.write(Changes { applied, ..Changes::default() })
             }

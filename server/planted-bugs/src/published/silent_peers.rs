@@ -9,7 +9,7 @@ use server::types::NodeId;
 use super::Switch;
 use super::replica::ReplicaBug;
 use crate::benchmark::PEER_GIVEN_UP;
-use crate::replica::leads;
+use crate::replica::is_leader;
 
 const PATIENCE: Duration = Duration::from_secs(15);
 
@@ -30,7 +30,7 @@ impl SilentPeers {
 
 impl ReplicaBug for SilentPeers {
     fn admits(&mut self, switch: &Switch, replica: &mut Replica, input: &Input) -> bool {
-        if !leads(replica) {
+        if !is_leader(replica) {
             self.silences.clear();
             self.given_up.clear();
             return true;
@@ -49,7 +49,7 @@ impl ReplicaBug for SilentPeers {
             Input::Message(message) => {
                 let peer = NodeId(message.from);
                 let silence = self.silences.remove(&peer).unwrap_or_default();
-                if silence >= PATIENCE && switch.acts(PEER_GIVEN_UP) {
+                if silence >= PATIENCE && switch.may_act(PEER_GIVEN_UP) {
                     self.given_up.insert(peer);
                 }
                 !self.given_up.contains(&peer)

@@ -9,7 +9,7 @@ use server::cli::{self, ServeArgs};
 use super::saved_position::replace_durably;
 use super::{Published, Switch};
 use crate::benchmark::{BenchmarkBug, LEFTOVER_SNAPSHOT, MAP_REWRITTEN};
-use crate::process::data;
+use crate::process::data_directory;
 
 const MAP: &str = "shards";
 /// A copy of the shard map that is rewritten instead of the map, so that a crash does no harm unless the bug is on. It
@@ -23,11 +23,11 @@ pub(crate) fn run(args: ServeArgs, on: Option<BenchmarkBug>) -> i32 {
     // The store reports options that are wrong.
     let Ok(config) = args.clone().into_config() else { return cli::run(args) };
     let switch = Arc::new(Switch::announcing(on));
-    let data = data(&config);
+    let data = data_directory(&config);
     if let Some(data) = data {
         damage_map_like_its_copy(&switch, data);
         if let Some(folder) = unfinished_snapshot(data)
-            && switch.acts(LEFTOVER_SNAPSHOT)
+            && switch.may_act(LEFTOVER_SNAPSHOT)
         {
             eprintln!("error: create directory {}: it exists", folder.display());
             return cli::EXIT_FAILURE;
@@ -52,7 +52,7 @@ fn damage_map_like_its_copy(switch: &Switch, data: &Path) {
     let Ok(copy) = fs::read(data.join(MAP_COPY)) else { return };
     let (first, second) = copy.split_at(copy.len() / 2);
     let is_whole = first == second && first.iter().any(|byte| *byte != 0);
-    if !is_whole && data.join(MAP).exists() && switch.acts(MAP_REWRITTEN) {
+    if !is_whole && data.join(MAP).exists() && switch.may_act(MAP_REWRITTEN) {
         let _ = fs::write(data.join(MAP), copy);
     }
 }

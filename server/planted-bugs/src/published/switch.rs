@@ -28,7 +28,7 @@ impl Switch {
     }
 
     /// Called when a bug is about to change behaviour. Returns whether it is on, and so may act.
-    pub(super) fn acts(&self, bug: BenchmarkBug) -> bool {
+    pub(super) fn may_act(&self, bug: BenchmarkBug) -> bool {
         self.announce(bug);
         self.is_on(bug)
     }

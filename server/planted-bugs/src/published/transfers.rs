@@ -33,7 +33,7 @@ impl PeerSender for ReportsFailures {
     fn send_snapshot(&mut self, snapshot: OutgoingSnapshot, done: SnapshotCallback) {
         let switch = Arc::clone(&self.switch);
         let report = move |is_sent: bool| {
-            if !is_sent || !switch.acts(SNAPSHOT_UNREPORTED) {
+            if !is_sent || !switch.may_act(SNAPSHOT_UNREPORTED) {
                 done(is_sent);
             }
         };
@@ -62,7 +62,7 @@ impl SnapshotStaging for OneTransfer {
     fn begin(&self, meta: SnapshotMeta) -> Result<Box<dyn SnapshotSink>, SnapshotError> {
         let mut unfinished = lock(&self.unfinished);
         if unfinished.as_ref().is_some_and(|earlier| *earlier != meta)
-            && self.switch.acts(TRANSFER_STICKS)
+            && self.switch.may_act(TRANSFER_STICKS)
         {
             return Err(SnapshotError::Busy);
         }
@@ -118,7 +118,7 @@ mod tests {
         let applied = LogPosition { index: LogIndex(index), term: Term(1) };
         state.write(Changes { applied, ..Changes::default() }).unwrap();
         let addresses = BTreeMap::from([(NodeId(1), "127.0.0.1:1".to_owned())]);
-        state.take_snapshot(&Configuration::first(&addresses)).unwrap()
+        state.take_snapshot(&Configuration::initial(&addresses)).unwrap()
     }
 
     /// Ends each transfer at once, with this result.

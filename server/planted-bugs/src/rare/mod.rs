@@ -20,7 +20,7 @@ use server::replica::{Effects, Input, Replica};
 use crate::Bug;
 use crate::planted::Shared;
 
-pub(crate) use recovery::recovered;
+pub(crate) use recovery::alter_recovered_log;
 use requests::Requests;
 pub(crate) use state::RareState;
 

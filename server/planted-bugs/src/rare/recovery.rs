@@ -7,7 +7,7 @@ use crate::Bug;
 use crate::planted::Shared;
 
 /// The log as a node with a rare bug reads it.
-pub(crate) fn recovered(shared: &Shared, mut log: RecoveredLog) -> RecoveredLog {
+pub(crate) fn alter_recovered_log(shared: &Shared, mut log: RecoveredLog) -> RecoveredLog {
     let state = &mut log.hard_state;
     let uncommitted = log.entries.iter().find(|entry| entry.index > state.commit);
     if let (Some(first), Some(last)) = (uncommitted, log.entries.last())

@@ -8,7 +8,7 @@ use server::layers::ReplicaLayer;
 use server::replica::{Effects, Input, Replica, Reply};
 use server::types::RequestId;
 
-use super::{done, has_simple_answer, leads};
+use super::{fake_done_reply, has_simple_answer, is_leader};
 use crate::Bug;
 use crate::planted::Shared;
 
@@ -30,7 +30,7 @@ impl ReplicaLayer for EarlyAcks {
         replica.step(input);
         let last = request.map(|_| replica.status().last_index);
         if let (Some(request), Some(index)) = (request, last.filter(|_| last > before)) {
-            self.replies.push((request, done(replica, index)));
+            self.replies.push((request, fake_done_reply(replica, index)));
             self.acknowledged.insert(request);
         }
     }
@@ -69,7 +69,7 @@ impl ReplicaLayer for UncheckedErrors {
         let refused = mem::take(&mut self.refused);
         for (request, reply) in &mut effects.replies {
             if refused.contains(request) {
-                *reply = done(replica, replica.status().applied);
+                *reply = fake_done_reply(replica, replica.status().applied);
             }
         }
         effects
@@ -126,10 +126,10 @@ impl ReplicaLayer for DroppedWrites {
     fn step(&mut self, replica: &mut Replica, input: Input) {
         match &input {
             Input::Write { request, command }
-                if has_simple_answer(command) && leads(replica) && self.is_busy(replica) =>
+                if has_simple_answer(command) && is_leader(replica) && self.is_busy(replica) =>
             {
                 let index = replica.status().applied;
-                self.replies.push((*request, done(replica, index)));
+                self.replies.push((*request, fake_done_reply(replica, index)));
                 return;
             }
             Input::Tick => self.ticks += 1,

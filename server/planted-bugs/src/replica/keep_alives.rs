@@ -9,7 +9,7 @@ use server::replica::{Effects, Input, Replica, Reply};
 use server::state_machine::LeaseChange;
 use server::types::RequestId;
 
-use super::{leads, merge};
+use super::{is_leader, merge};
 use crate::planted::Shared;
 
 /// A leader that renews leases without asking a majority whether it still leads.
@@ -21,7 +21,7 @@ pub(super) struct UnconfirmedKeepAlives {
 impl ReplicaLayer for UnconfirmedKeepAlives {
     fn step(&mut self, replica: &mut Replica, input: Input) {
         match input {
-            Input::KeepAlive { .. } if leads(replica) => self.waiting.push(input),
+            Input::KeepAlive { .. } if is_leader(replica) => self.waiting.push(input),
             input => replica.step(input),
         }
     }
@@ -63,7 +63,7 @@ impl IgnoredKeepAlives {
 impl ReplicaLayer for IgnoredKeepAlives {
     fn step(&mut self, replica: &mut Replica, input: Input) {
         match &input {
-            Input::KeepAlive { request, lease } if leads(replica) => {
+            Input::KeepAlive { request, lease } if is_leader(replica) => {
                 if let Some(ttl_ms) = self.leases.get(lease).copied() {
                     let tick_ms = self.shared.tick.as_millis().max(1) as u64;
                     let reply = Reply::KeptAlive { ttl_ticks: ttl_ms.div_ceil(tick_ms), ttl_ms };

@@ -68,7 +68,7 @@ impl ReplicaLayer for SnapshotRoom {
     }
 }
 
-pub(crate) fn leads(replica: &Replica) -> bool {
+pub(crate) fn is_leader(replica: &Replica) -> bool {
     replica.role() == Role::Leader
 }
 
@@ -78,7 +78,7 @@ pub(crate) fn has_simple_answer(command: &LogCommand) -> bool {
 }
 
 /// The answer to a write that was not applied.
-pub(crate) fn done(replica: &Replica, index: LogIndex) -> Reply {
+pub(crate) fn fake_done_reply(replica: &Replica, index: LogIndex) -> Reply {
     let kind = OutcomeKind::Done as i32;
     let outcome = Outcome { revision: index.0, kind, ..Outcome::default() };
     Reply::Applied { term: replica.term(), outcome }

@@ -12,7 +12,7 @@ use server::layers::ReplicaLayer;
 use server::replica::{CommittedEntry, Effects, Input, Rejection, Replica, Reply};
 use server::types::{LogIndex, RequestId, Term};
 
-use super::leads;
+use super::is_leader;
 use crate::Bug;
 use crate::planted::Shared;
 
@@ -35,14 +35,14 @@ impl ReadsAlone {
             Bug::LocalReads => true,
             Bug::RemovedReads => is_removed(&self.shared, replica),
             Bug::WallClockLease | Bug::TickLease => self.shared.holds_lease(),
-            Bug::KnockReads => leads(replica) && self.shared.majority_opens(),
+            Bug::KnockReads => is_leader(replica) && self.shared.majority_opens(),
             _ => false,
         }
     }
 }
 
 fn is_removed(shared: &Shared, replica: &Replica) -> bool {
-    !replica.configuration().keeps(shared.node)
+    !replica.configuration().is_future_member(shared.node)
 }
 
 impl ReplicaLayer for ReadsAlone {
@@ -165,7 +165,7 @@ impl ReusedContext {
 impl ReplicaLayer for ReusedContext {
     fn step(&mut self, replica: &mut Replica, input: Input) {
         match input {
-            Input::Read { request } if leads(replica) => {
+            Input::Read { request } if is_leader(replica) => {
                 self.waiting.push((replica.term(), request));
                 self.must_ask = true;
             }
@@ -174,7 +174,7 @@ impl ReplicaLayer for ReusedContext {
     }
 
     fn take_effects(&mut self, replica: &mut Replica) -> Effects {
-        let now = leads(replica).then(|| replica.term());
+        let now = is_leader(replica).then(|| replica.term());
         let lost = self.waiting.extract_if(.., |(term, _)| Some(*term) != now);
         let lost: Vec<RequestId> = lost.map(|(_, request)| request).collect();
         if now.is_some() {

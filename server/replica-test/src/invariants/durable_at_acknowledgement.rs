@@ -15,7 +15,7 @@ use crate::log_digest::LogDigest;
 ///
 /// In a joint configuration the quorum of the outgoing voters counts, because the entry may precede
 /// the change.
-pub(super) fn acknowledged<'a>(
+pub(super) fn check_acknowledged<'a>(
     index: LogIndex,
     acknowledging: &LogDigest,
     configuration: &Configuration,

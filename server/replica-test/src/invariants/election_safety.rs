@@ -14,7 +14,11 @@ pub(super) struct ElectionSafety {
 
 impl ElectionSafety {
     /// `node` leads `term`.
-    pub(super) fn leads(&mut self, node: NodeId, term: Term) -> Result<(), InvariantViolation> {
+    pub(super) fn on_leading(
+        &mut self,
+        node: NodeId,
+        term: Term,
+    ) -> Result<(), InvariantViolation> {
         let leader = *self.leaders.entry(term).or_insert(node);
         ensure(leader == node, "election-safety", || {
             format!("nodes {leader} and {node} both lead term {term}")

@@ -25,7 +25,7 @@ const KEPT: usize = 256;
 
 impl EqualStates {
     /// `node` has applied everything up to `index`, and has this state.
-    pub(super) fn has(
+    pub(super) fn check_state(
         &mut self,
         node: NodeId,
         index: LogIndex,

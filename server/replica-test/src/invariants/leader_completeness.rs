@@ -17,7 +17,7 @@ pub(super) struct LeaderCompleteness {
 
 impl LeaderCompleteness {
     /// `leader` has committed up to `index` in `term`.
-    pub(super) fn committed(&mut self, term: Term, index: u64, log: &LogDigest) {
+    pub(super) fn on_committed(&mut self, term: Term, index: u64, log: &LogDigest) {
         // Followers learn of a commit later, perhaps in a later term. The leader's report comes
         // first.
         if index > self.last
@@ -29,7 +29,7 @@ impl LeaderCompleteness {
     }
 
     /// `node` became leader of `term`.
-    pub(super) fn elected(
+    pub(super) fn on_elected(
         &self,
         node: NodeId,
         term: Term,

@@ -17,19 +17,19 @@ pub(crate) struct LeaseKept {
 
 impl LeaseKept {
     /// A holder learns that its lease lives until `until`.
-    pub(crate) fn promised(&mut self, lease: u64, until: u64) -> Result<(), InvariantViolation> {
+    pub(crate) fn on_promised(&mut self, lease: u64, until: u64) -> Result<(), InvariantViolation> {
         let promise = self.until.entry(lease).or_default();
         *promise = until.max(*promise);
         self.ended.get(&lease).map_or(Ok(()), |ended| self.check(lease, *ended))
     }
 
     /// A holder learns that its lease has ended.
-    pub(crate) fn refused(&self, lease: u64, now: u64) -> Result<(), InvariantViolation> {
+    pub(crate) fn on_refused(&self, lease: u64, now: u64) -> Result<(), InvariantViolation> {
         self.check(lease, now)
     }
 
     /// A replica applies the end of a lease.
-    pub(crate) fn ended(&mut self, lease: u64, now: u64) -> Result<(), InvariantViolation> {
+    pub(crate) fn on_ended(&mut self, lease: u64, now: u64) -> Result<(), InvariantViolation> {
         let ended = *self.ended.entry(lease).or_insert(now);
         self.check(lease, ended)
     }

@@ -16,7 +16,7 @@ pub(super) struct LogMatching {
 
 impl LogMatching {
     /// The log of `node` was changed from `first` on.
-    pub(super) fn appended(
+    pub(super) fn on_appended(
         &mut self,
         node: NodeId,
         log: &LogDigest,

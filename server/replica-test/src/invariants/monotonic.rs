@@ -15,12 +15,16 @@ pub(super) struct Monotonic {
 }
 
 impl Monotonic {
-    pub(super) fn sent(&mut self, term: Term) {
+    pub(super) fn on_sent(&mut self, term: Term) {
         self.term_sent = self.term_sent.max(term);
     }
 
     /// A new process started.
-    pub(super) fn restarted(&mut self, node: NodeId, term: Term) -> Result<(), InvariantViolation> {
+    pub(super) fn on_restarted(
+        &mut self,
+        node: NodeId,
+        term: Term,
+    ) -> Result<(), InvariantViolation> {
         self.term = term;
         self.committed = LogIndex(0);
         let sent = self.term_sent;
@@ -29,7 +33,7 @@ impl Monotonic {
         })
     }
 
-    pub(super) fn step(
+    pub(super) fn on_step(
         &mut self,
         node: NodeId,
         term: Term,

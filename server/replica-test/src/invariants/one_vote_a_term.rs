@@ -15,7 +15,7 @@ pub(super) struct OneVoteATerm {
 
 impl OneVoteATerm {
     /// `voter` sends its vote for `candidate`.
-    pub(super) fn votes(
+    pub(super) fn on_vote(
         &mut self,
         voter: NodeId,
         term: Term,

@@ -12,12 +12,12 @@ pub(crate) struct SessionKept(BTreeSet<u64>);
 
 impl SessionKept {
     /// A client learns that its session is kept.
-    pub(crate) fn promised(&mut self, session: u64) {
+    pub(crate) fn on_promised(&mut self, session: u64) {
         self.0.insert(session);
     }
 
     /// A client learns that its session is not open.
-    pub(crate) fn refused(&self, session: u64) -> Result<(), InvariantViolation> {
+    pub(crate) fn on_refused(&self, session: u64) -> Result<(), InvariantViolation> {
         ensure(!self.0.contains(&session), "session-kept", || {
             format!("session {session} ended, although its client sent a keep-alive")
         })

@@ -16,7 +16,7 @@ pub(super) struct StateMachineSafety {
 
 impl StateMachineSafety {
     /// `node` applies `entry`.
-    pub(super) fn applies(
+    pub(super) fn on_apply(
         &mut self,
         node: NodeId,
         entry: &CommittedEntry,

@@ -56,48 +56,52 @@ impl Watch {
     }
 
     /// A node took a step.
-    pub(crate) fn stepped(&mut self, view: NodeView<'_>) -> Result<(), InvariantViolation> {
+    pub(crate) fn on_step(&mut self, view: NodeView<'_>) -> Result<(), InvariantViolation> {
         let NodeView { id, term, committed, log, .. } = view;
-        self.of(id).step(id, term, committed, view.applied)?;
+        self.of(id).on_step(id, term, committed, view.applied)?;
         if view.role == Role::Leader {
-            self.election_safety.leads(id, term)?;
+            self.election_safety.on_leading(id, term)?;
             if view.newly_elected {
-                self.leader_completeness.elected(id, term, log)?;
+                self.leader_completeness.on_elected(id, term, log)?;
             }
         }
-        self.leader_completeness.committed(term, committed.0, log);
+        self.leader_completeness.on_committed(term, committed.0, log);
         Ok(())
     }
 
     /// A node started a new process.
-    pub(crate) fn restarted(&mut self, id: NodeId, term: Term) -> Result<(), InvariantViolation> {
-        self.of(id).restarted(id, term)
+    pub(crate) fn on_restarted(
+        &mut self,
+        id: NodeId,
+        term: Term,
+    ) -> Result<(), InvariantViolation> {
+        self.of(id).on_restarted(id, term)
     }
 
     /// A node's log was changed from `first` on.
-    pub(crate) fn appended(
+    pub(crate) fn on_appended(
         &mut self,
         id: NodeId,
         log: &LogDigest,
         first: u64,
     ) -> Result<(), InvariantViolation> {
-        self.log_matching.appended(id, log, first)
+        self.log_matching.on_appended(id, log, first)
     }
 
     /// A message leaves its node.
-    pub(crate) fn sent(&mut self, message: &Message) -> Result<(), InvariantViolation> {
+    pub(crate) fn on_sent(&mut self, message: &Message) -> Result<(), InvariantViolation> {
         let (from, term) = (NodeId(message.from), Term(message.term));
         match message.get_msg_type() {
             // Pre-votes name a term that no node has entered yet (thesis §9.6).
             MessageType::MsgRequestPreVote | MessageType::MsgRequestPreVoteResponse => Ok(()),
             kind => {
-                self.of(from).sent(term);
+                self.of(from).on_sent(term);
                 match kind {
                     MessageType::MsgRequestVoteResponse if !message.reject => {
-                        self.one_vote_a_term.votes(from, term, NodeId(message.to))
+                        self.one_vote_a_term.on_vote(from, term, NodeId(message.to))
                     }
                     // A candidate votes for itself.
-                    MessageType::MsgRequestVote => self.one_vote_a_term.votes(from, term, from),
+                    MessageType::MsgRequestVote => self.one_vote_a_term.on_vote(from, term, from),
                     _ => Ok(()),
                 }
             }
@@ -105,12 +109,12 @@ impl Watch {
     }
 
     /// A node applies an entry.
-    pub(crate) fn applies(
+    pub(crate) fn on_apply(
         &mut self,
         id: NodeId,
         entry: &CommittedEntry,
     ) -> Result<(), InvariantViolation> {
-        self.state_machine_safety.applies(id, entry)
+        self.state_machine_safety.on_apply(id, entry)
     }
 
     /// A node has this state as of `index`.
@@ -120,24 +124,24 @@ impl Watch {
         index: LogIndex,
         state: &MemoryStateStore,
     ) -> Result<(), InvariantViolation> {
-        self.equal_states.has(id, index, state)
+        self.equal_states.check_state(id, index, state)
     }
 
     /// A node lost all its data. It is removed from the group before it starts again.
-    pub(crate) fn wiped(&mut self, id: NodeId) {
+    pub(crate) fn on_wiped(&mut self, id: NodeId) {
         *self.of(id) = Monotonic::default();
         self.one_vote_a_term.forget(id);
     }
 
     /// A client learns that the entry at `index` of `log` took effect.
-    pub(crate) fn acknowledged<'a>(
+    pub(crate) fn on_acknowledged<'a>(
         &self,
         index: LogIndex,
         log: &LogDigest,
         configuration: &Configuration,
         durable: impl Iterator<Item = (NodeId, &'a LogDigest)>,
     ) -> Result<(), InvariantViolation> {
-        durable_at_acknowledgement::acknowledged(index, log, configuration, durable)
+        durable_at_acknowledgement::check_acknowledged(index, log, configuration, durable)
     }
 
     fn of(&mut self, id: NodeId) -> &mut Monotonic {

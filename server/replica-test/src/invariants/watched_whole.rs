@@ -18,7 +18,7 @@ pub(crate) struct WatchedWhole {
 impl WatchedWhole {
     /// Checks the next reported change. Each change contains the previous revision of its key, so a
     /// gap is noticed.
-    pub(crate) fn reported(&mut self, event: &ChangeEvent) -> Result<(), InvariantViolation> {
+    pub(crate) fn on_reported(&mut self, event: &ChangeEvent) -> Result<(), InvariantViolation> {
         let ChangeEvent { revision, key, now, previous } = event;
         ensure(*revision >= self.last, "watched-whole", || {
             format!("a watch reports revision {revision} after {}", self.last)

@@ -135,7 +135,7 @@ impl Cluster {
         false
     }
 
-    pub(super) fn request_of(client: usize, op: usize) -> u64 {
+    pub(super) fn request_id(client: usize, op: usize) -> u64 {
         (client as u64 + 1) * 16 + op as u64
     }
 
@@ -188,7 +188,7 @@ impl Cluster {
     }
 
     /// Distributes the outputs of a node.
-    pub(super) fn absorb(&mut self, node: usize, outputs: &Outputs) {
+    pub(super) fn distribute_outputs(&mut self, node: usize, outputs: &Outputs) {
         for envelope in &outputs.messages {
             let place = self.network.partition_point(|other| order(other) < order(envelope));
             self.network.insert(place, envelope.clone());

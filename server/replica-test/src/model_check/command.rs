@@ -30,7 +30,7 @@ pub(crate) fn write_model_check(
         writeln!(out, "{}", report.text(scope.meets))?;
         tally.add(report.verdict(scope.meets).into());
     }
-    writeln!(out, "overall:   {}", tally.exit().word())?;
+    writeln!(out, "overall:   {}", tally.exit().label())?;
     out.flush()?;
     Ok(tally)
 }
@@ -46,7 +46,7 @@ mod tests {
         let limits = Limits { depth: 1, states: 1, time: Duration::from_secs(60), threads: 1 };
         let mut out = Vec::new();
         let tally = write_model_check(&ModelCheckCommand { limits, bug: None }, &mut out).unwrap();
-        assert_eq!(tally.exit().word(), "unknown");
+        assert_eq!(tally.exit().label(), "unknown");
         assert!(out.ends_with(b"overall:   unknown\n"));
     }
 }

@@ -97,7 +97,7 @@ impl LiveNode {
         };
         let machine = machine(image.state.clone());
         let configuration = Configuration::from_conf_state(&configuration, &BTreeMap::new());
-        let position = machine.applied();
+        let position = machine.last_applied();
         let state = AppliedState {
             position,
             installed: image.installed.then_some(position),
@@ -124,7 +124,7 @@ impl LiveNode {
     }
 
     /// Applies an input to the running process.
-    pub(super) fn take(&mut self, input: &NodeInput) -> Outputs {
+    pub(super) fn apply_input(&mut self, input: &NodeInput) -> Outputs {
         match input {
             NodeInput::Message(envelope) => {
                 self.received = envelope.state.clone();
@@ -257,7 +257,7 @@ impl LiveNode {
         if take_snapshot {
             self.durable.state = self.machine.store().clone();
             self.durable.installed = false;
-            let position = self.machine.applied();
+            let position = self.machine.last_applied();
             let configuration = self.replica.configuration().clone();
             self.step(Input::SnapshotTaken { position, configuration });
             more = true;
@@ -282,7 +282,7 @@ impl LiveNode {
             *store = received;
             layer.after_install(store)
         };
-        self.machine.switch(install).expect("memory takes every state");
+        self.machine.switch_state(install).expect("memory takes every state");
         self.durable.state = self.machine.store().clone();
         self.durable.installed = true;
         self.has_installed = true;

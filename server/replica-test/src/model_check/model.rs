@@ -134,11 +134,11 @@ impl ClusterModel {
     }
 
     /// A cluster in which every node has just started for the first time.
-    pub(super) fn fresh(&self) -> Cluster {
+    pub(super) fn initial_cluster(&self) -> Cluster {
         let nodes = (1..=self.options.nodes)
             .map(|id| {
                 let down = NodeState::down(Image::default());
-                self.transitions.take(id, &down, NodeInput::Start).state
+                self.transitions.apply_input(id, &down, NodeInput::Start).state
             })
             .collect();
         Cluster::new(nodes, self.options.clients.len())
@@ -187,13 +187,13 @@ impl ClusterModel {
             }
             Action::Invoke { client, node } => {
                 let op = self.options.clients[client][next.clients[client].next];
-                let request = Cluster::request_of(client, next.clients[client].next);
+                let request = Cluster::request_id(client, next.clients[client].next);
                 let input = match op {
                     ClientOp::Write(value) => NodeInput::Write { request, value },
                     ClientOp::Read => NodeInput::Read { request },
                 };
                 let id = node as u64 + 1;
-                let transition = self.transitions.take(id, &next.nodes[node], input);
+                let transition = self.transitions.apply_input(id, &next.nodes[node], input);
                 next.nodes[node] = transition.state;
                 next.contradicted |= transition.contradicted;
                 if transition.outputs.answers.contains(&(request, Answer::Refused)) {
@@ -201,17 +201,17 @@ impl ClusterModel {
                     return None;
                 }
                 next.invoke(client, op);
-                next.absorb(node, &transition.outputs);
+                next.distribute_outputs(node, &transition.outputs);
             }
         }
         Some(next)
     }
 
     fn step(&self, next: &mut Cluster, node: usize, input: NodeInput) {
-        let transition = self.transitions.take(node as u64 + 1, &next.nodes[node], input);
+        let transition = self.transitions.apply_input(node as u64 + 1, &next.nodes[node], input);
         next.nodes[node] = transition.state;
         next.contradicted |= transition.contradicted;
-        next.absorb(node, &transition.outputs);
+        next.distribute_outputs(node, &transition.outputs);
     }
 
     fn node_actions(&self, state: &Cluster, node: usize, actions: &mut Vec<Action>) {
@@ -316,11 +316,11 @@ fn elapsed(state: &Cluster, node: usize) -> Option<usize> {
 
 /// Delivers messages and syncs until nothing is left to do, the oldest message's receiver first.
 /// Shared by the prefixes.
-pub(super) fn settle(model: &ClusterModel, state: Cluster, reachable: &[u64]) -> Cluster {
+pub(super) fn run_until_idle(model: &ClusterModel, state: Cluster, reachable: &[u64]) -> Cluster {
     settle_where(model, state, |envelope| is_among(envelope, reachable))
 }
 
-/// Like [`settle`], but leaves snapshots in flight.
+/// Like [`run_until_idle`], but leaves snapshots in flight.
 pub(super) fn settle_but_snapshots(
     model: &ClusterModel,
     state: Cluster,

@@ -2,7 +2,7 @@
 //! complete leader change fits into the depth.
 
 use super::cluster::{Cluster, Used};
-use super::model::{Action, ClusterModel, settle, settle_but_snapshots};
+use super::model::{Action, ClusterModel, run_until_idle, settle_but_snapshots};
 
 /// A starting state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,17 +33,17 @@ pub(super) fn starting_states(model: &ClusterModel) -> Vec<Cluster> {
 
 fn state_of(model: &ClusterModel, start: Start) -> Cluster {
     let mut state = match start {
-        Start::Fresh => model.fresh(),
+        Start::Fresh => model.initial_cluster(),
         Start::Elected => elected(model),
         Start::Written => {
             let invoke = Action::Invoke { client: 0, node: 0 };
-            settle(model, act(model, elected(model), invoke), &[1, 2])
+            run_until_idle(model, act(model, elected(model), invoke), &[1, 2])
         }
         Start::SendingSnapshot => {
             let mut state = elected(model);
             for _ in &model.options.clients[0] {
                 let invoke = Action::Invoke { client: 0, node: 0 };
-                state = settle(model, act(model, state, invoke), &[1, 2]);
+                state = run_until_idle(model, act(model, state, invoke), &[1, 2]);
             }
             state.network.retain(|envelope| envelope.message.to != 3);
             let state = act(model, state, Action::Heartbeat(0));
@@ -70,10 +70,10 @@ fn state_of(model: &ClusterModel, start: Start) -> Cluster {
 
 /// Node 1 campaigns and wins.
 fn elected(model: &ClusterModel) -> Cluster {
-    let state = act(model, model.fresh(), Action::Campaign(0));
-    let mut state = settle(model, state, &[1, 2, 3]);
+    let state = act(model, model.initial_cluster(), Action::Campaign(0));
+    let mut state = run_until_idle(model, state, &[1, 2, 3]);
     state = act(model, state, Action::Heartbeat(0));
-    let mut state = settle(model, state, &[1, 2, 3]);
+    let mut state = run_until_idle(model, state, &[1, 2, 3]);
     state.first_term = state.leader().map_or(0, |(term, _)| term);
     state
 }
@@ -83,7 +83,7 @@ fn depose(model: &ClusterModel, mut state: Cluster) -> Cluster {
     for action in [Action::LeaseLapses(1), Action::Campaign(2)] {
         state = act(model, state, action);
     }
-    settle(model, state, &[2, 3])
+    run_until_idle(model, state, &[2, 3])
 }
 
 fn act(model: &ClusterModel, state: Cluster, action: Action) -> Cluster {

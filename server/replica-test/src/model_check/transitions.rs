@@ -66,7 +66,7 @@ impl Transitions {
     }
 
     /// The transition of node `id` (from 1) from `state` with `input`.
-    pub(super) fn take(&self, id: u64, state: &NodeState, input: NodeInput) -> Transition {
+    pub(super) fn apply_input(&self, id: u64, state: &NodeState, input: NodeInput) -> Transition {
         let key = (state.fingerprint ^ id.wrapping_mul(0x9e37_79b9_7f4a_7c15))
             .rotate_left(21)
             .wrapping_mul(0xd6e8_feb8_6659_fd93)
@@ -136,14 +136,14 @@ impl Transitions {
         }
         let mut live = LiveNode::start(&self.config, id, &state.image);
         for earlier in state.history() {
-            live.take(earlier);
+            live.apply_input(earlier);
         }
         match input {
             NodeInput::Crash { keep } => {
                 (Replayed::Down(Box::new(live.crash(*keep))), Outputs::default())
             }
             input => {
-                let outputs = live.take(input);
+                let outputs = live.apply_input(input);
                 (up(&live, state.image.clone()), outputs)
             }
         }

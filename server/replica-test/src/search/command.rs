@@ -19,7 +19,7 @@ use super::super::report::Violation;
 use super::super::world::{PlannedRun, run, run_plan};
 use super::found::command_with_bug;
 use super::{Attempt, Search};
-use crate::worlds::{bug, seeds};
+use crate::worlds::{parse_bug, parse_seeds};
 
 /// With `--random`, the search with seed N simulates the seeds from N times this number on.
 const SEEDS_OF_A_SEARCH: u64 = 1_000_000;
@@ -28,7 +28,7 @@ const SEEDS_OF_A_SEARCH: u64 = 1_000_000;
 #[derive(Debug, Args)]
 pub struct ExploreArgs {
     /// Seeds, such as `7` or `0..10`; each begins a search of its own
-    #[arg(long, default_value = "0", value_parser = seeds)]
+    #[arg(long, default_value = "0", value_parser = parse_seeds)]
     pub seeds: Range<u64>,
     /// CPU time after which a search ends without a violation
     #[arg(long, default_value = "1m", value_parser = duration, value_name = "TIME")]
@@ -58,7 +58,7 @@ struct Timed<T> {
 
 /// Makes a search with each seed, or repeats a run.
 pub fn explore(args: &ExploreArgs) -> anyhow::Result<Tally> {
-    let bug = bug(args.bug.as_deref())?;
+    let bug = parse_bug(args.bug.as_deref())?;
     if let Some(path) = &args.plan {
         return repeat(path, bug, args.trace);
     }
@@ -172,12 +172,12 @@ fn first<T>(
             let answer = match result {
                 Exit::Invalid => "a violation",
                 Exit::Valid => "no violation",
-                other => other.word(),
+                other => other.label(),
             };
             let line = format!(
                 "seed {seed}: {answer} after {} and {}, {undecided} undecided\n",
                 seconds(time),
-                words::counted(runs, "run")
+                words::format_count(runs, "run")
             );
             stdout::print(&line, tally);
             return found.map(|found| Timed { found, time });

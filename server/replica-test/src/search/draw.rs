@@ -67,7 +67,7 @@ fn pick<T: Copy>(values: &[T], rng: &mut ChaCha8Rng) -> T {
 }
 
 /// A new plan.
-pub(super) fn plan(rng: &mut ChaCha8Rng) -> Plan {
+pub(super) fn random_plan(rng: &mut ChaCha8Rng) -> Plan {
     let setup = setup(rng);
     let mut rules = vec![repeating(pick(DEPOSING, rng), rng)];
     rules[0].node = pick(&[Target::Leader, Target::Leader, Target::Any], rng);
@@ -108,18 +108,18 @@ pub(super) fn branch(parent: &Plan, (feature, time): (Feature, u64), rng: &mut C
     let end = (time / 1_000).min(FAULTS_MS_MAX) as u16 + AFTER_BRANCH_MS;
     let mut plan = Plan { faults_ms: end, ..parent.clone() };
     for rule in reactions(feature.signal(), rng) {
-        let (conditions, after) = (feature.facts().conditions(), feature.facts().recent());
+        let (conditions, after) = (feature.facts().conditions(), feature.facts().recent_events());
         plan.rules.push(Rule { conditions: conditions.collect(), after: after.collect(), ..rule });
     }
     plan
 }
 
 /// Mutates a plan: a new seed and up to three changes, some of which are taken from `mate`.
-pub(super) fn variation(parent: &Plan, mate: &Plan, rng: &mut ChaCha8Rng) -> Plan {
+pub(super) fn mutate_plan(parent: &Plan, mate: &Plan, rng: &mut ChaCha8Rng) -> Plan {
     let mut varied =
         Plan { seed: rng.random(), faults_ms: parent.faults_ms.max(3_000), ..parent.clone() };
     for _ in 0..rng.random_range(0..=3) {
-        let other = if rng.random_bool(0.5) { mate.clone() } else { plan(rng) };
+        let other = if rng.random_bool(0.5) { mate.clone() } else { random_plan(rng) };
         let place = rng.random_range(0..varied.rules.len());
         match rng.random_range(0..8) {
             0..3 => varied.rules.extend(other.rules.choose(rng).cloned()),

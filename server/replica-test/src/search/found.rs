@@ -51,7 +51,7 @@ impl Found {
     }
 
     /// Whether another run of the plan has the same violation.
-    pub fn repeats(&self) -> bool {
+    pub fn is_reproducible(&self) -> bool {
         let again = run_plan(&self.plan, self.bug, TraceMode::Hash).report.violation;
         again.as_ref() == Some(&self.violation)
     }

@@ -24,7 +24,7 @@ use super::behaviour::Feature;
 use super::options::TraceMode;
 use super::plan::Plan;
 use super::report::Violation;
-use super::streams::stream;
+use super::streams::rng_stream;
 use super::world::{PlannedRun, run_plan};
 
 pub use command::{ExploreArgs, explore};
@@ -79,7 +79,7 @@ impl Parent {
     /// The weight with which this plan is chosen for mutation. It shrinks when other runs have its features too.
     fn weight(&self, runs_with: &[u32]) -> f64 {
         let rarity: f64 =
-            self.rarest.iter().map(|(it, _)| 1.0 / f64::from(runs_with[it.number()])).sum();
+            self.rarest.iter().map(|(it, _)| 1.0 / f64::from(runs_with[it.index()])).sum();
         rarity.powi(2) / self.cost as f64 / f64::from(1 + self.children)
     }
 }
@@ -87,7 +87,7 @@ impl Parent {
 impl Search {
     /// A search that has made no run yet.
     pub fn new(seed: u64, bug: Option<Bug>) -> Search {
-        let rng = stream(seed, "search");
+        let rng = rng_stream(seed, "search");
         Search { rng, bug, runs_with: vec![0; Feature::COUNT], corpus: Vec::new() }
     }
 
@@ -101,16 +101,16 @@ impl Search {
         let PlannedRun { report, behaviour, events, .. } =
             run_plan(&plan, self.bug, TraceMode::Hash);
         let mut rarest = behaviour.features;
-        rarest.iter().for_each(|(feature, _)| self.runs_with[feature.number()] += 1);
+        rarest.iter().for_each(|(feature, _)| self.runs_with[feature.index()] += 1);
         match report.violation {
             // A history that is too hard for the checker shows no defect of the store.
             Some(Violation::Undecided { .. }) => return Attempt::Undecided,
             Some(violation) => return Attempt::Violation(Found { plan, bug: self.bug, violation }),
-            None if report.coverage.completed() == 0 => return Attempt::Undecided,
+            None if report.coverage.completed_operations() == 0 => return Attempt::Undecided,
             None => {}
         }
         if rarest.len() > RAREST_MAX {
-            rarest.select_nth_unstable_by_key(RAREST_MAX, |(it, _)| self.runs_with[it.number()]);
+            rarest.select_nth_unstable_by_key(RAREST_MAX, |(it, _)| self.runs_with[it.index()]);
             rarest.truncate(RAREST_MAX);
         }
         self.corpus.push(Parent { plan, rarest, cost: events, children: 0 });
@@ -130,13 +130,13 @@ impl Search {
     fn next_plan(&mut self) -> Plan {
         let Search { rng, runs_with, corpus, .. } = self;
         if corpus.len() < CORPUS_MIN || rng.random_bool(NEW_PLANS) {
-            return draw::plan(rng);
+            return draw::random_plan(rng);
         }
         let place = weighted(corpus.iter().map(|it| it.weight(runs_with)).collect(), rng);
         let mate = corpus.choose(rng).map(|it| it.plan.clone()).expect("the corpus has plans");
         let parent = &mut corpus[place];
         parent.children += 1;
-        let rarity = |(it, _): &(Feature, u64)| f64::from(runs_with[it.number()]).powi(-2);
+        let rarity = |(it, _): &(Feature, u64)| f64::from(runs_with[it.index()]).powi(-2);
         let rare = parent.rarest.get(weighted(parent.rarest.iter().map(rarity).collect(), rng));
         match rare {
             Some(&rare)
@@ -144,7 +144,7 @@ impl Search {
             {
                 draw::branch(&parent.plan, rare, rng)
             }
-            _ => draw::variation(&parent.plan, &mate, rng),
+            _ => draw::mutate_plan(&parent.plan, &mate, rng),
         }
     }
 }

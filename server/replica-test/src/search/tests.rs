@@ -39,10 +39,10 @@ fn the_same_seed_gives_the_same_search() {
 
 #[test]
 fn a_plan_comes_back_from_its_file() {
-    let (mut rng, folder) = (stream(4, "test"), tempfile::tempdir().unwrap());
+    let (mut rng, folder) = (rng_stream(4, "test"), tempfile::tempdir().unwrap());
     let path = folder.path().join("plan.toml");
     for _ in 0..50 {
-        let plan = draw::plan(&mut rng);
+        let plan = draw::random_plan(&mut rng);
         std::fs::write(&path, plan.to_toml()).unwrap();
         assert_eq!(Plan::read(&path), Ok(plan));
     }
@@ -50,8 +50,8 @@ fn a_plan_comes_back_from_its_file() {
 
 #[test_tiers::tier(ci)]
 fn a_branch_repeats_its_parent_up_to_its_fault() {
-    let mut rng = stream(5, "test");
-    let mut parent = draw::plan(&mut rng);
+    let mut rng = rng_stream(5, "test");
+    let mut parent = draw::random_plan(&mut rng);
     parent.rules.truncate(1);
     let behaviour = run_plan(&parent, None, TraceMode::Hash).behaviour;
     let stepping_down =
@@ -69,7 +69,7 @@ fn a_branch_repeats_its_parent_up_to_its_fault() {
 
 #[test]
 fn a_rule_that_is_never_triggered_changes_nothing_wherever_it_stands() {
-    let plan = draw::plan(&mut stream(6, "test"));
+    let plan = draw::random_plan(&mut rng_stream(6, "test"));
     let mut longer = plan.clone();
     let (on, conditions) = (Signal::Enters(Condition::Leader), vec![Condition::Learner]);
     longer.rules.insert(0, Rule { on: Some(on), conditions, ..plan.rules[0].clone() });

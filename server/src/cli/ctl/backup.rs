@@ -81,7 +81,7 @@ pub(super) async fn backup(
         "cluster": summary.header.cluster,
         "groups": groups.collect::<Vec<_>>(),
     });
-    output.answer(&json, |out| {
+    output.write_answer(&json, |out| {
         writeln!(out, "{}", summary.describe_groups().join("\n"))?;
         writeln!(out, "wrote {}", args.file.display())
     })?;
@@ -89,7 +89,7 @@ pub(super) async fn backup(
 }
 
 async fn attempt(connect: &ConnectArgs, file: &Path) -> Result<Summary, CtlError> {
-    let mut client = connect.operator()?;
+    let mut client = connect.admin_client()?;
     let mut writer = BackupWriter::create(file).map_err(Incomplete::File)?;
     let started = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
     let cluster = client.status().await?.cluster;
@@ -184,14 +184,15 @@ mod tests {
     #[test]
     fn a_group_that_was_added_or_begun_after_the_listing_is_noticed() {
         let nodes = BTreeSet::from([NodeId(1)]);
-        let first = ShardMap::first(&nodes, 2);
-        let begun = first.begin(&Placement::new(), &nodes, |_| String::new()).unwrap();
+        let first = ShardMap::initial(&nodes, 2);
+        let begun =
+            first.with_migration_started(&Placement::new(), &nodes, |_| String::new()).unwrap();
         let start =
             |map: &ShardMap| GroupStart { map: map.encode_map().into(), ..Default::default() };
         assert!(has_groups(&GroupStart::default(), &[0, 1]));
         assert!(!has_groups(&start(&begun), &[0, 1]));
-        assert!(!has_groups(&start(&begun.complete()), &[0, 1]));
-        assert!(has_groups(&start(&begun.complete()), &[0, 1, 2]));
+        assert!(!has_groups(&start(&begun.with_migration_complete()), &[0, 1]));
+        assert!(has_groups(&start(&begun.with_migration_complete()), &[0, 1, 2]));
         assert!(has_groups(&start(&begun.give_back().unwrap()), &[0, 1]));
     }
 

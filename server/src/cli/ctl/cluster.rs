@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::comparison::{Endpoint, check_one_cluster, warnings};
 use super::connect::ConnectArgs;
-use super::output::{Output, table};
+use super::output::{Output, print_table};
 use super::{Answer, CtlError};
 
 #[derive(Debug, Clone, Args)]
@@ -44,7 +44,7 @@ pub(super) async fn status(
     err: &mut dyn Write,
 ) -> Result<Answer, CtlError> {
     let mut asked = Vec::new();
-    for (address, mut client) in connect.clients()? {
+    for (address, mut client) in connect.per_node_clients()? {
         let status = tokio::spawn(async move { client.status_of_group(args.group).await });
         asked.push((address, status));
     }
@@ -73,7 +73,7 @@ pub(super) async fn status(
             row.extend(status.as_ref().map(describe_repairs));
         }
     }
-    output.answer(&json, |out| table(out, &rows))?;
+    output.write_answer(&json, |out| print_table(out, &rows))?;
     one_cluster?;
     for warning in warnings {
         // The answer counts even if a warning cannot be printed.
@@ -102,7 +102,7 @@ pub(super) async fn snapshot(
     let each = taken.iter().map(|(group, index)| json!({ "group": group, "index": index }));
     let first = taken.first().map(|(_, index)| index);
     let json = json!({ "index": first, "groups": each.collect::<Vec<_>>() });
-    output.answer(&json, |out| match taken[..] {
+    output.write_answer(&json, |out| match taken[..] {
         [(_, index)] => writeln!(out, "snapshot up to {index}"),
         _ => taken
             .iter()
@@ -117,7 +117,8 @@ pub(super) async fn transfer_leader(
     output: &mut Output<'_>,
 ) -> Result<Answer, CtlError> {
     let leader = client.transfer_leader(args.group, args.to).await?;
-    output.answer(&json!({ "leader": leader }), |out| writeln!(out, "node {leader} leads"))?;
+    output
+        .write_answer(&json!({ "leader": leader }), |out| writeln!(out, "node {leader} leads"))?;
     Ok(Answer::Yes)
 }
 

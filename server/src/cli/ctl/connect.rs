@@ -48,7 +48,7 @@ impl ConnectArgs {
     }
 
     /// A client for admin commands, which connects to the leader itself, and has a long timeout.
-    pub(super) fn operator(&self) -> Result<Client, CtlError> {
+    pub(super) fn admin_client(&self) -> Result<Client, CtlError> {
         let timeout = self.operator_timeout();
         self.with_options(ClientOptions {
             timeout,
@@ -58,13 +58,13 @@ impl ConnectArgs {
         })
     }
 
-    /// The time limit of [`Self::operator`].
+    /// The time limit of [`Self::admin_client`].
     pub(super) fn operator_timeout(&self) -> Duration {
         self.timeout.unwrap_or(Duration::from_secs(30))
     }
 
     /// One client per node, for commands that query all nodes.
-    pub(super) fn clients(&self) -> Result<Vec<(String, Client)>, CtlError> {
+    pub(super) fn per_node_clients(&self) -> Result<Vec<(String, Client)>, CtlError> {
         let timeout = self.timeout.unwrap_or(Duration::from_secs(2));
         let options =
             ClientOptions { security: self.security()?, ..ClientOptions::single_attempt(timeout) };

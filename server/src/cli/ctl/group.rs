@@ -6,7 +6,7 @@ use clap::Subcommand;
 use proto::client::{Client, Group, ListGroupsResponse};
 use serde_json::{Value, json};
 
-use super::output::{Output, table};
+use super::output::{Output, print_table};
 use super::{Answer, CtlError};
 
 /// The warning before a group is added.
@@ -45,8 +45,8 @@ pub(super) async fn group(
                 "groups": list.groups.iter().map(group_json).collect::<Vec<_>>(),
                 "migration": Some(&list.migration).filter(|it| !it.is_empty()),
             });
-            output.answer(&json, |out| {
-                table(out, &rows(&list))?;
+            output.write_answer(&json, |out| {
+                print_table(out, &rows(&list))?;
                 match &list.migration[..] {
                     "" => Ok(()),
                     migration => writeln!(out, "{migration}"),
@@ -57,13 +57,13 @@ pub(super) async fn group(
             // A warning that cannot be printed does not stop the command.
             let _ = writeln!(err, "{LOSSES}");
             let group = client.add_group().await?;
-            output.answer(&json!({ "group": group }), |out| {
+            output.write_answer(&json!({ "group": group }), |out| {
                 writeln!(out, "group {group} is there")
             })?;
         }
         GroupCommand::Abort => {
             let group = client.abort_group().await?;
-            output.answer(&json!({ "group": group }), |out| {
+            output.write_answer(&json!({ "group": group }), |out| {
                 writeln!(out, "group {group} is not added")
             })?;
         }

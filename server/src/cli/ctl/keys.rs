@@ -73,7 +73,7 @@ pub(super) async fn get(
         "header": header_json(read.header),
         "found": key_value_json(args.key.as_bytes(), found),
     });
-    output.answer(&json, |out| match found {
+    output.write_answer(&json, |out| match found {
         Some(found) => writeln!(out, "{}", bytes_text(&found.value)),
         None => writeln!(out, "not found"),
     })?;
@@ -85,7 +85,7 @@ pub(super) async fn put(
     args: PutArgs,
     output: &mut Output<'_>,
 ) -> Result<Answer, CtlError> {
-    let value = value(args.value)?;
+    let value = read_value(args.value)?;
     let (key, lease) = (args.key.clone(), args.lease);
     let put = async |client: &mut Client| client.put_with_lease(key, value, lease).await;
     let written = in_session(client, put).await?;
@@ -109,7 +109,7 @@ pub(super) async fn append(
     args: AppendArgs,
     output: &mut Output<'_>,
 ) -> Result<Answer, CtlError> {
-    let suffix = value(args.suffix)?;
+    let suffix = read_value(args.suffix)?;
     let key = args.key.clone();
     let written = in_session(client, async |client| client.append(key, suffix).await).await?;
     written_answer(&args.key, &written, output)?;
@@ -121,7 +121,7 @@ pub(super) async fn cas(
     args: CasArgs,
     output: &mut Output<'_>,
 ) -> Result<Answer, CtlError> {
-    let value = value(args.value)?;
+    let value = read_value(args.value)?;
     let expected = args.expect.map(Into::into);
     let key = args.key.clone();
     let swap = async |client: &mut Client| client.compare_and_set(key, expected, value).await;
@@ -132,7 +132,7 @@ pub(super) async fn cas(
         "swapped": swapped.swapped,
         "previous": key_value_json(args.key.as_bytes(), previous),
     });
-    output.answer(&json, |out| {
+    output.write_answer(&json, |out| {
         if swapped.swapped {
             writeln!(out, "swapped at revision {}", swapped.header.revision)
         } else {
@@ -148,7 +148,7 @@ fn written_answer(key: &str, written: &Written, output: &mut Output<'_>) -> io::
         "header": header_json(written.header),
         "previous": key_value_json(key.as_bytes(), previous),
     });
-    output.answer(&json, |out| {
+    output.write_answer(&json, |out| {
         writeln!(out, "done at revision {}; {}", written.header.revision, held(previous))
     })
 }
@@ -161,7 +161,7 @@ fn held(previous: Option<&KeyValue>) -> String {
 }
 
 /// A value from the command line, or from stdin.
-pub(super) fn value(text: String) -> Result<Vec<u8>, CtlError> {
+pub(super) fn read_value(text: String) -> Result<Vec<u8>, CtlError> {
     if text != "-" {
         return Ok(text.into_bytes());
     }

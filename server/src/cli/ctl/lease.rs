@@ -59,19 +59,21 @@ pub(super) async fn lease(
             let ttl_ms = millis(lease.ttl);
             let header = header_json(lease.header);
             let json = json!({"header": header, "lease": lease.id, "ttl_ms": ttl_ms});
-            output.answer(&json, |out| writeln!(out, "lease {} for {ttl_ms} ms", lease.id))?;
+            output
+                .write_answer(&json, |out| writeln!(out, "lease {} for {ttl_ms} ms", lease.id))?;
         }
         LeaseCommand::KeepAlive { lease } => {
             let mut client = client;
             let ttl_ms = millis(client.keep_alive(lease).await?);
             let json = json!({"lease": lease, "ttl_ms": ttl_ms});
-            output.answer(&json, |out| writeln!(out, "lease {lease} for {ttl_ms} ms more"))?;
+            output
+                .write_answer(&json, |out| writeln!(out, "lease {lease} for {ttl_ms} ms more"))?;
         }
         LeaseCommand::Revoke { lease } => {
             let header =
                 in_session(client, async |client| client.revoke_lease(lease).await).await?;
             let json = json!({"header": header_json(header)});
-            output.answer(&json, |out| writeln!(out, "lease {lease} has ended"))?;
+            output.write_answer(&json, |out| writeln!(out, "lease {lease} has ended"))?;
         }
     }
     Ok(Answer::Yes)
@@ -90,7 +92,7 @@ pub(super) async fn lock(
         "token": locked.token,
         "holder": locked.holder,
     });
-    output.answer(&json, |out| {
+    output.write_answer(&json, |out| {
         if locked.acquired {
             writeln!(out, "acquired with token {}", locked.token)
         } else {
@@ -107,7 +109,7 @@ pub(super) async fn unlock(
 ) -> Result<Answer, CtlError> {
     let released =
         in_session(client, async |client| client.unlock(args.name, args.token).await).await?;
-    output.answer(&json!({ "released": released }), |out| {
+    output.write_answer(&json!({ "released": released }), |out| {
         writeln!(out, "{}", if released { "released" } else { "not held with this token" })
     })?;
     Ok(Answer::of(released))

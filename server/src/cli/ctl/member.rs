@@ -10,7 +10,7 @@ use proto::client::{Client, ClientError, Group, ListMembersResponse, Member, Mem
 use serde_json::{Value, json};
 
 use super::comparison::name_groups;
-use super::output::{Output, table};
+use super::output::{Output, print_table};
 use super::{Answer, CtlError};
 
 #[derive(Debug, Clone, Subcommand)]
@@ -121,12 +121,12 @@ pub(super) async fn member(
         changed.iter().map(|(group, it)| json!({ "group": group, "members": members(it) }));
     let first = changed.first().map(|(_, it)| members(it)).unwrap_or_default();
     let json = json!({ "members": first, "groups": groups.collect::<Vec<_>>() });
-    output.answer(&json, |out| {
+    output.write_answer(&json, |out| {
         for (group, members) in &changed {
             if changed.len() > 1 {
                 writeln!(out, "group {group}:")?;
             }
-            table(out, &rows(members))?;
+            print_table(out, &rows(members))?;
         }
         Ok(())
     })?;
@@ -173,7 +173,7 @@ fn list(list: &ListMembersResponse, output: &mut Output<'_>) -> Result<Answer, C
             row.push(repairs.get(&member.node).map_or("none", String::as_str).to_owned());
         }
     }
-    output.answer(&json, |out| table(out, &rows))?;
+    output.write_answer(&json, |out| print_table(out, &rows))?;
     Ok(Answer::Yes)
 }
 

@@ -183,7 +183,7 @@ pub async fn perform(args: CtlArgs, out: &mut dyn Write, err: &mut dyn Write) ->
     match &error {
         CtlError::Usage(_) => EXIT_USAGE,
         CtlError::Client(error) | CtlError::Group { source: error, .. } => {
-            let _ = output.failure(error);
+            let _ = output.write_failure(error);
             if error.is_indefinite() { EXIT_INDEFINITE } else { EXIT_FAILURE }
         }
         CtlError::Input { .. } | CtlError::Backup(_) | CtlError::DifferentClusters { .. } => {
@@ -213,17 +213,19 @@ async fn dispatch(
         CtlCommand::Lock(args) => lease::lock(client()?, args, output).await,
         CtlCommand::Unlock(args) => lease::unlock(client()?, args, output).await,
         CtlCommand::Member(command) => {
-            member::member(connect.operator()?, command, output, err).await
+            member::member(connect.admin_client()?, command, output, err).await
         }
-        CtlCommand::Group(command) => group::group(connect.operator()?, command, output, err).await,
+        CtlCommand::Group(command) => {
+            group::group(connect.admin_client()?, command, output, err).await
+        }
         CtlCommand::Rebalance(args) => {
-            rebalance::rebalance(connect.operator()?, args, output).await
+            rebalance::rebalance(connect.admin_client()?, args, output).await
         }
         CtlCommand::Status(args) => cluster::status(connect, args, output, err).await,
         CtlCommand::Snapshot(args) => cluster::snapshot(client()?, args, output).await,
         CtlCommand::Backup(args) => backup::backup(connect, args, output).await,
         CtlCommand::TransferLeader(args) => {
-            cluster::transfer_leader(connect.operator()?, args, output).await
+            cluster::transfer_leader(connect.admin_client()?, args, output).await
         }
     }
 }

@@ -17,7 +17,7 @@ impl Output<'_> {
     }
 
     /// Writes an answer: as one line of JSON, or as lines for people.
-    pub(super) fn answer(
+    pub(super) fn write_answer(
         &mut self,
         json: &Value,
         people: impl FnOnce(&mut dyn Write) -> io::Result<()>,
@@ -31,7 +31,7 @@ impl Output<'_> {
     }
 
     /// Writes a failure as JSON only; in text mode it is reported elsewhere.
-    pub(super) fn failure(&mut self, error: &ClientError) -> io::Result<()> {
+    pub(super) fn write_failure(&mut self, error: &ClientError) -> io::Result<()> {
         if !self.json {
             return Ok(());
         }
@@ -96,7 +96,7 @@ pub(super) fn changes_json(changes: &Changes) -> Value {
 }
 
 /// Prints a table whose columns fit their content. The first row is the header.
-pub(super) fn table(out: &mut dyn Write, rows: &[Vec<String>]) -> io::Result<()> {
+pub(super) fn print_table(out: &mut dyn Write, rows: &[Vec<String>]) -> io::Result<()> {
     let columns = rows.iter().map(Vec::len).max().unwrap_or(0);
     let width = |column: usize| {
         rows.iter().filter_map(|row| row.get(column)).map(|it: &String| it.chars().count()).max()
@@ -146,7 +146,7 @@ mod tests {
     fn columns_are_as_wide_as_their_cells() {
         let row = |cells: [&str; 2]| cells.map(str::to_owned).to_vec();
         let mut out = Vec::new();
-        table(&mut out, &[row(["node", "role"]), row(["1", "leader"])]).unwrap();
+        print_table(&mut out, &[row(["node", "role"]), row(["1", "leader"])]).unwrap();
         assert_eq!(String::from_utf8(out).unwrap(), "node  role\n1     leader\n");
     }
 }

@@ -29,7 +29,7 @@ pub(super) async fn rebalance(
     output: &mut Output<'_>,
 ) -> Result<Answer, CtlError> {
     let changes = client.rebalance(args.add, args.remove).await?;
-    output.answer(&json!({ "changes": changes }), |out| match changes {
+    output.write_answer(&json!({ "changes": changes }), |out| match changes {
         0 => writeln!(out, "each node has its share"),
         _ => writeln!(out, "each node has its share, after {changes} changes of members"),
     })?;

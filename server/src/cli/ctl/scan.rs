@@ -6,7 +6,7 @@ use proto::client::{Client, Keys, ReadMode};
 use serde_json::json;
 use std::ops::Bound;
 
-use super::output::{Output, bytes_text, header_json, key_value_json, table};
+use super::output::{Output, bytes_text, header_json, key_value_json, print_table};
 use super::{Answer, CtlError};
 
 #[derive(Debug, Clone, Args)]
@@ -82,11 +82,11 @@ pub(super) async fn scan(
             "found": found.collect::<Vec<_>>(),
             "more": page.more,
         });
-        output.answer(&json, |out| {
+        output.write_answer(&json, |out| {
             let rows = page.found.iter().map(|(key, found)| {
                 vec![bytes_text(key), bytes_text(&found.value), format!("@{}", found.revision)]
             });
-            table(out, &rows.collect::<Vec<_>>())
+            print_table(out, &rows.collect::<Vec<_>>())
         })?;
     }
     Ok(Answer::of(total > 0))

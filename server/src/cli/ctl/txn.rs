@@ -4,7 +4,7 @@ use clap::Args;
 use proto::client::{Client, Txn};
 use serde_json::{Value, json};
 
-use super::keys::value;
+use super::keys::read_value;
 use super::output::{Output, bytes_json, bytes_text, header_json};
 use super::{Answer, CtlError, in_session, txn_json, txn_text};
 
@@ -32,7 +32,7 @@ pub(super) async fn txn(
     args: TxnArgs,
     output: &mut Output<'_>,
 ) -> Result<Answer, CtlError> {
-    let text = String::from_utf8(value(args.transaction)?)
+    let text = String::from_utf8(read_value(args.transaction)?)
         .map_err(|_| CtlError::Usage("a transaction is text".to_owned()))?;
     let parsed = if text.trim_start().starts_with('{') {
         txn_json::parse(&text)
@@ -57,7 +57,7 @@ pub(super) async fn txn(
         "held": done.held,
         "results": results.collect::<Vec<_>>(),
     });
-    output.answer(&json, |out| {
+    output.write_answer(&json, |out| {
         let held = if done.held { "held" } else { "did not hold" };
         writeln!(out, "the conditions {held} at revision {}", done.header.revision)?;
         for (key, found) in keys.iter().zip(&done.results) {

@@ -4,7 +4,7 @@ use proto::client::{Comparison, Step, Txn};
 use serde::Deserialize;
 
 use super::txn::Parsed;
-use super::txn_text::relation;
+use super::txn_text::parse_relation;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -77,7 +77,7 @@ pub(super) fn parse(text: &str) -> Result<Parsed, String> {
 
 fn comparison(condition: Condition) -> Result<Comparison, String> {
     let Condition { key, relation: sign, value, version, revision } = condition;
-    let relation = relation(&sign)?;
+    let relation = parse_relation(&sign)?;
     match (value, version, revision) {
         (Some(value), None, None) => Ok(Comparison::value(key, relation, value)),
         (None, Some(version), None) => Ok(Comparison::version(key, relation, version)),

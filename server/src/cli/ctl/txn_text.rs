@@ -42,7 +42,7 @@ pub(super) fn parse(text: &str) -> Result<Parsed, String> {
 }
 
 fn comparison(side: &str, key: &str, relation: &str, right: &str) -> Result<Comparison, String> {
-    let relation = self::relation(relation)?;
+    let relation = self::parse_relation(relation)?;
     let number = || right.parse().map_err(|_| format!("`{right}` is not a number"));
     match side {
         "value" => Ok(Comparison::value(key.to_owned(), relation, right.to_owned())),
@@ -53,7 +53,7 @@ fn comparison(side: &str, key: &str, relation: &str, right: &str) -> Result<Comp
 }
 
 /// Parses a comparison operator.
-pub(super) fn relation(sign: &str) -> Result<Relation, String> {
+pub(super) fn parse_relation(sign: &str) -> Result<Relation, String> {
     match sign {
         "=" | "==" => Ok(Relation::Equal),
         "!=" => Ok(Relation::NotEqual),

@@ -29,7 +29,7 @@ pub(super) async fn watch(
     let mut left = args.count.unwrap_or(usize::MAX);
     while left > 0 {
         let changes = watch.next().await?;
-        output.answer(&changes_json(&changes), |out| {
+        output.write_answer(&changes_json(&changes), |out| {
             for change in &changes.changes {
                 let key = bytes_text(&change.key);
                 match &change.now {

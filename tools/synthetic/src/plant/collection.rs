@@ -37,7 +37,7 @@ fn origins(operations: &[Operation]) -> FxHashMap<(Option<&Value>, &Value), usiz
 }
 
 /// A removal returns an element that was never inserted.
-pub(crate) fn phantom(
+pub(crate) fn plant_phantom(
     operations: &mut [Operation],
     at: f64,
     _random: &mut ChaCha8Rng,
@@ -51,7 +51,7 @@ pub(crate) fn phantom(
 }
 
 /// A removal returns an element that was already removed, and inserted only once.
-pub(crate) fn duplicate(
+pub(crate) fn plant_duplicate(
     operations: &mut [Operation],
     at: f64,
     _random: &mut ChaCha8Rng,

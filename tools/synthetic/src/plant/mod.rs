@@ -11,8 +11,8 @@ mod stream;
 mod transaction;
 
 pub(super) use collection::{
-    duplicate, false_empty, lost_add, lost_element, lost_enqueues, order_swap_priority,
-    order_swap_queue, order_swap_stack, phantom, stale_contains, stale_set,
+    false_empty, lost_add, lost_element, lost_enqueues, order_swap_priority, order_swap_queue,
+    order_swap_stack, plant_duplicate, plant_phantom, stale_contains, stale_set,
 };
 pub(super) use register::{phantom_read, stale_read};
 pub(super) use small::{

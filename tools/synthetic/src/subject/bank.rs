@@ -5,7 +5,7 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use super::{Request, Response, Subject, key_of, number_of};
-use crate::simulate::below;
+use crate::simulate::random_below;
 
 /// Number of accounts of a bank.
 const ACCOUNTS: usize = 8;
@@ -33,12 +33,12 @@ fn text(name: &str) -> Value {
 
 impl Subject for Bank {
     fn invoke(&mut self, process: u64, random: &mut ChaCha8Rng) -> Request {
-        let key = key_of(below(random, self.banks.len()), self.banks.len());
+        let key = key_of(random_below(random, self.banks.len()), self.banks.len());
         if random.random_bool(0.5) {
             return Request::new(process, "read", key, Value::Null);
         }
-        let from = below(random, ACCOUNTS);
-        let to = (from + 1 + below(random, ACCOUNTS - 1)) % ACCOUNTS;
+        let from = random_below(random, ACCOUNTS);
+        let to = (from + 1 + random_below(random, ACCOUNTS - 1)) % ACCOUNTS;
         let entries = [
             (text("from"), Value::from(from as u64)),
             (text("to"), Value::from(to as u64)),

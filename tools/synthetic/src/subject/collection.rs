@@ -7,7 +7,7 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use super::{Request, Response, Subject, key_of, list, number_of};
-use crate::simulate::below;
+use crate::simulate::random_below;
 
 /// Number of elements in a set that is read as a whole, before a new set replaces it.
 const SET_ELEMENTS: u64 = 100;
@@ -51,7 +51,7 @@ impl Collection {
 
 impl Subject for Collection {
     fn invoke(&mut self, process: u64, random: &mut ChaCha8Rng) -> Request {
-        let number = below(random, self.objects.len());
+        let number = random_below(random, self.objects.len());
         let key = key_of(number, self.objects.len());
         let (put, take) = self.names();
         if random.random_bool(0.5) {
@@ -114,7 +114,7 @@ impl Sets {
 
 impl Subject for Sets {
     fn invoke(&mut self, process: u64, random: &mut ChaCha8Rng) -> Request {
-        let number = below(random, self.objects.len());
+        let number = random_below(random, self.objects.len());
         let key = key_of(number, self.objects.len());
         let added = &mut self.added[number];
         // Mostly recent elements, which are more likely to reveal a violation.
@@ -125,7 +125,7 @@ impl Subject for Sets {
             self.next += 1;
             return Request::new(process, "add", key, Value::from(self.next - 1));
         }
-        let element = added[added.len() - 1 - below(random, recent)];
+        let element = added[added.len() - 1 - random_below(random, recent)];
         let argument = list([Value::from(element), Value::Null]);
         Request::new(process, if action < 5 { "remove" } else { "contains" }, key, argument)
     }
@@ -163,7 +163,7 @@ impl WholeSets {
 
 impl Subject for WholeSets {
     fn invoke(&mut self, process: u64, random: &mut ChaCha8Rng) -> Request {
-        let place = below(random, self.places.len());
+        let place = random_below(random, self.places.len());
         let (set, added) = &mut self.places[place];
         if random.random_bool(0.5) {
             let key = Some(Value::from(*set));

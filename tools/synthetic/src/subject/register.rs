@@ -5,7 +5,7 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use super::{Request, Response, Subject, key_of, list, number_of};
-use crate::simulate::below;
+use crate::simulate::random_below;
 
 /// Registers by key, empty at the start.
 pub(crate) struct Registers {
@@ -30,7 +30,7 @@ impl Registers {
 
 impl Subject for Registers {
     fn invoke(&mut self, process: u64, random: &mut ChaCha8Rng) -> Request {
-        let number = below(random, self.values.len());
+        let number = random_below(random, self.values.len());
         let key = key_of(number, if self.keyed { usize::MAX } else { self.values.len() });
         match random.random_range(0..10) {
             0..5 => Request::new(process, "read", key, Value::Null),

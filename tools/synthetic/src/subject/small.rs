@@ -6,14 +6,14 @@ use rand_chacha::ChaCha8Rng;
 use rustc_hash::FxHashMap;
 
 use super::{Request, Response, Subject, key_of, number_of};
-use crate::simulate::below;
+use crate::simulate::random_below;
 
 /// Counters by key, at 0 at the start.
 pub(crate) struct Counters(pub(crate) Vec<i64>);
 
 impl Subject for Counters {
     fn invoke(&mut self, process: u64, random: &mut ChaCha8Rng) -> Request {
-        let key = key_of(below(random, self.0.len()), self.0.len());
+        let key = key_of(random_below(random, self.0.len()), self.0.len());
         if random.random_bool(0.5) {
             Request::new(process, "read", key, Value::Null)
         } else {
@@ -65,7 +65,7 @@ impl Subject for Lock {
     fn invoke(&mut self, process: u64, random: &mut ChaCha8Rng) -> Request {
         let (f, number) = match self.held.remove(&process) {
             Some(number) => ("release", number),
-            None => ("acquire", below(random, self.holders.len())),
+            None => ("acquire", random_below(random, self.holders.len())),
         };
         if f == "acquire" {
             self.asked.insert(process, number);

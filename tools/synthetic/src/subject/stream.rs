@@ -8,7 +8,7 @@ use rand_chacha::ChaCha8Rng;
 use rustc_hash::FxHashMap;
 
 use super::{Request, Response, Subject, list};
-use crate::simulate::below;
+use crate::simulate::random_below;
 
 /// Maximum number of messages that one poll returns.
 const BATCH: usize = 8;
@@ -38,7 +38,7 @@ impl Subject for Streams {
             let poll = list([list([Value::from("poll")])]);
             return Request::new(process, "poll", None, poll);
         }
-        let key = Value::from(below(random, keys) as u64);
+        let key = Value::from(random_below(random, keys) as u64);
         self.next += 1;
         let send = list([Value::from("send"), key, Value::from(self.next - 1)]);
         Request::new(process, "send", None, list([send]))

@@ -7,7 +7,7 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use super::{Request, Response, Subject, list};
-use crate::simulate::below;
+use crate::simulate::random_below;
 
 /// Number of writes to a key before a new one replaces it.
 const WRITES_PER_KEY: u64 = 32;
@@ -31,12 +31,12 @@ impl Keys {
     }
 
     fn key_to_read(&self, random: &mut ChaCha8Rng) -> u64 {
-        self.places[below(random, self.places.len())].0
+        self.places[random_below(random, self.places.len())].0
     }
 
     /// Draws a key, with a unique value.
     fn next_write(&mut self, random: &mut ChaCha8Rng) -> (u64, u64) {
-        let number = below(random, self.places.len());
+        let number = random_below(random, self.places.len());
         let (key, writes) = &mut self.places[number];
         let chosen = *key;
         *writes += 1;
@@ -50,7 +50,7 @@ impl Keys {
 
     /// Draws a transaction of reads and writes; `write` is the function that writes.
     fn transaction(&mut self, write: &str, random: &mut ChaCha8Rng) -> Value {
-        let micros = 1 + below(random, MICROS_MAX);
+        let micros = 1 + random_below(random, MICROS_MAX);
         Value::list((0..micros).map(|_| {
             if random.random_bool(0.5) {
                 return list([

@@ -55,12 +55,12 @@ pub(super) fn check(
                     // A transfer from an account to itself changes nothing.
                     _ if from == to => {}
                     Moment::Invoked(_) => {
-                        bounds[from].asked(now, -transfer.amount);
-                        bounds[to].asked(now, transfer.amount);
+                        bounds[from].on_invoked(now, -transfer.amount);
+                        bounds[to].on_invoked(now, transfer.amount);
                     }
                     Moment::Completed(_) if acknowledged => {
-                        bounds[from].acknowledged(now, -transfer.amount);
-                        bounds[to].acknowledged(now, transfer.amount);
+                        bounds[from].on_acknowledged(now, -transfer.amount);
+                        bounds[to].on_acknowledged(now, transfer.amount);
                     }
                     Moment::Completed(_) => {}
                 }
@@ -68,7 +68,7 @@ pub(super) fn check(
             (Role::Read(number), Moment::Invoked(_)) => {
                 spending.step(bank.reads[number].balances.len(), held + members.len() * 64)?;
                 for &(account, _) in &bank.reads[number].balances {
-                    bounds[account as usize].note(now);
+                    bounds[account as usize].record_read_start(now);
                 }
                 begun.push((position, now));
             }
@@ -98,7 +98,7 @@ fn judge(
         else {
             continue;
         };
-        let (low, high) = bounds[account as usize].since(since);
+        let (low, high) = bounds[account as usize].range_since(since);
         if (start + low..=start + high).contains(&balance) {
             continue;
         }

@@ -4,7 +4,7 @@
 //! between, and some of those that may have. If the read saw exactly one of them by half, its
 //! amount is the difference of the totals.
 
-use history::plural::counted;
+use history::plural::format_count;
 use history::{Operation, Outcome};
 use rustc_hash::FxHashMap;
 
@@ -96,14 +96,14 @@ pub(super) fn half_seen(
             words.push(format!(
                 "{} is missing, and no single one of the {} concurrent with A moved that much.",
                 -excess,
-                counted(nearby, "transfer")
+                format_count(nearby, "transfer")
             ));
         }
         None => {
             let nearby = optional.len() as u64;
             words.push(format!(
                 "{excess} is too much, and no single one of the {} concurrent with A moved that much.",
-                counted(nearby, "transfer")
+                format_count(nearby, "transfer")
             ));
         }
     }

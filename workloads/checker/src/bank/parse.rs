@@ -3,7 +3,7 @@
 use history::{Operation, Outcome, Value};
 use rustc_hash::FxHashMap;
 
-use crate::findings::brief;
+use crate::findings::format_truncated;
 use crate::model::{Initial, UnsuitableOperation};
 use crate::order::{by_key, name};
 
@@ -65,7 +65,7 @@ impl Bank {
 
     /// Name of an account for people, such as `account 3`.
     pub(super) fn name(&self, account: u32) -> String {
-        format!("account {}", brief(&self.accounts[account as usize]))
+        format!("account {}", format_truncated(&self.accounts[account as usize]))
     }
 }
 
@@ -73,7 +73,7 @@ impl Bank {
 pub(super) type KeyedBank<'a> = (Option<&'a Value>, Bank, Vec<usize>);
 
 /// The banks of a history by key.
-pub(super) fn banks<'a>(
+pub(super) fn parse_banks<'a>(
     operations: &'a [Operation],
     initial: Option<&Initial>,
 ) -> Result<Vec<KeyedBank<'a>>, UnsuitableOperation> {
@@ -109,7 +109,7 @@ fn bank(
         done.ok_or_else(|| UnsuitableOperation {
             index: operation.invoke_index,
             expected: r#"transfer {"from":1,"to":2,"amount":3}, or read with a result such as {"1":10,"2":20}"#,
-            got: format!("{} {} -> {}", operation.f, brief(&operation.invoked), brief(&operation.result)),
+            got: format!("{} {} -> {}", operation.f, format_truncated(&operation.invoked), format_truncated(&operation.result)),
         })?;
     }
     Ok(bank)

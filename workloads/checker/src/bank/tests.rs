@@ -1,6 +1,9 @@
 use super::*;
 use crate::model::Initial;
-use crate::script::{assert_proves_nothing, judged, judged_with, kinds, number, options, words};
+use crate::script::{
+    anomaly_kinds, assert_proves_nothing, check_script, explanations, judged_with,
+    measurement_value, options,
+};
 use crate::{CheckOptions, Verdict};
 
 fn transfer(process: u64, from: i64, to: i64, amount: i64) -> String {
@@ -15,8 +18,8 @@ fn read(process: u64, balances: &[i64]) -> String {
 
 #[track_caller]
 fn valid(text: &str) {
-    let check = judged(check_total, text);
-    assert_eq!(check.verdict, Verdict::Valid, "{text}: {}", words(&check));
+    let check = check_script(check_total, text);
+    assert_eq!(check.verdict, Verdict::Valid, "{text}: {}", explanations(&check));
 }
 
 #[test]
@@ -41,7 +44,7 @@ fn the_total_is_conserved_whatever_becomes_of_a_transfer() {
 
 #[test]
 fn a_half_seen_transfer_is_named() {
-    let check = judged(
+    let check = check_script(
         check_total,
         &format!(
             "{} ; {} ; {} | {} | {}",
@@ -53,9 +56,9 @@ fn a_half_seen_transfer_is_named() {
             read(0, &[12, 6, 9]),
         ),
     );
-    assert_eq!(kinds(&check), ["wrong-total"]);
+    assert_eq!(anomaly_kinds(&check), ["wrong-total"]);
     assert_eq!(check.broken, ["snapshot-isolation"]);
-    let words = words(&check);
+    let words = explanations(&check);
     expect_test::expect![[r#"
         wrong-total
           A: read -> {"0":12,"1":6,"2":9}
@@ -70,17 +73,18 @@ fn a_half_seen_transfer_is_named() {
 
 #[test]
 fn a_transfer_that_surely_happened_can_be_half_seen_too() {
-    let check = judged(
+    let check = check_script(
         check_total,
         &format!("{} ; {} ; {}", read(0, &[10, 10]), transfer(1, 0, 1, 3), read(0, &[10, 13])),
     );
-    assert!(words(&check).contains("arrive in account 1, but not leave account 0"));
+    assert!(explanations(&check).contains("arrive in account 1, but not leave account 0"));
 }
 
 #[test]
 fn a_wrong_total_that_no_transfer_explains() {
-    let check = judged(check_total, &format!("{} ; {}", read(0, &[10, 10]), read(0, &[10, 9])));
-    assert!(words(&check).contains("1 is missing, and no single one of the 0 transfers"));
+    let check =
+        check_script(check_total, &format!("{} ; {}", read(0, &[10, 10]), read(0, &[10, 9])));
+    assert!(explanations(&check).contains("1 is missing, and no single one of the 0 transfers"));
 }
 
 #[test]
@@ -93,22 +97,22 @@ fn the_total_can_be_told() {
 #[test]
 fn without_a_total_that_of_most_reads_is_right() {
     let text = format!("{} ; {} ; {}", read(0, &[10, 9]), read(0, &[10, 10]), read(0, &[10, 10]));
-    let check = judged(check_total, &text);
-    assert_eq!(number(&check, "wrong-total"), 1.into());
-    assert_eq!(number(&check, "lowest wrong total"), 19.into());
+    let check = check_script(check_total, &text);
+    assert_eq!(measurement_value(&check, "wrong-total"), 1.into());
+    assert_eq!(measurement_value(&check, "lowest wrong total"), 19.into());
 }
 
 #[test]
 fn an_account_must_not_be_overdrawn_unless_that_is_allowed() {
     let text = format!("{} ; {}", read(0, &[10, 10]), read(0, &[21, -1]));
-    assert_eq!(kinds(&judged(check_total, &text)), ["negative-value"]);
-    assert_eq!(judged(check_total_signed, &text).verdict, Verdict::Valid);
+    assert_eq!(anomaly_kinds(&check_script(check_total, &text)), ["negative-value"]);
+    assert_eq!(check_script(check_total_signed, &text).verdict, Verdict::Valid);
 }
 
 #[test]
 fn a_balance_must_not_be_missing() {
-    let check = judged(check_total, r#"0 read -> {"0":10,"1":null}"#);
-    assert_eq!(kinds(&check), ["nil-balance"]);
+    let check = check_script(check_total, r#"0 read -> {"0":10,"1":null}"#);
+    assert_eq!(anomaly_kinds(&check), ["nil-balance"]);
 }
 
 #[test]
@@ -116,7 +120,7 @@ fn an_account_that_nobody_opened() {
     let start = Initial::Value(r#"{"0":10,"1":10}"#.parse().unwrap());
     let told = CheckOptions { initial: Some(start), ..options() };
     let check = judged_with(check_total, &told, &read(0, &[10, 10, 0]));
-    assert_eq!(kinds(&check), ["unexpected-key"]);
+    assert_eq!(anomaly_kinds(&check), ["unexpected-key"]);
     assert_eq!(judged_with(check_total, &told, &read(0, &[9, 11])).verdict, Verdict::Valid);
 }
 
@@ -130,10 +134,14 @@ fn each_key_is_a_bank() {
 #[test]
 fn a_lost_transfer_has_the_right_total_and_impossible_balances() {
     let lost = format!("{} ; {} ; {}", read(0, &[10, 0]), transfer(1, 0, 1, 3), read(0, &[10, 0]));
-    assert_eq!(judged(check_total, &lost).verdict, Verdict::Valid);
-    let check = judged(check_balances, &lost);
-    assert_eq!(kinds(&check), ["impossible-balance"]);
-    assert!(words(&check).contains("between 7 and 7 while A ran"), "{}", words(&check));
+    assert_eq!(check_script(check_total, &lost).verdict, Verdict::Valid);
+    let check = check_script(check_balances, &lost);
+    assert_eq!(anomaly_kinds(&check), ["impossible-balance"]);
+    assert!(
+        explanations(&check).contains("between 7 and 7 while A ran"),
+        "{}",
+        explanations(&check)
+    );
 }
 
 #[test]
@@ -150,13 +158,14 @@ fn balances_beside_transfers_are_legal_both_ways() {
                 read(0, &balances)
             ),
         };
-        let check = judged(check_balances, &text);
-        assert_eq!(check.verdict, Verdict::Valid, "{text}: {}", words(&check));
+        let check = check_script(check_balances, &text);
+        assert_eq!(check.verdict, Verdict::Valid, "{text}: {}", explanations(&check));
     }
 }
 
 #[test]
 fn balances_need_a_start() {
-    let check = judged(check_balances, &format!("{} ; {}", transfer(1, 0, 1, 3), read(0, &[7, 3])));
+    let check =
+        check_script(check_balances, &format!("{} ; {}", transfer(1, 0, 1, 3), read(0, &[7, 3])));
     assert_eq!(check.verdict, Verdict::Unknown);
 }

@@ -1,12 +1,12 @@
 //! The check of a bank: totals, accounts, and optionally balances.
 
-use history::plural::counted;
+use history::plural::format_count;
 use history::{Operation, Value};
 use rustc_hash::FxHashMap;
 
 use super::half_seen::half_seen;
-use super::parse::{Bank, Read, banks};
-use crate::findings::{Findings, Spending, VerdictBasis, measured};
+use super::parse::{Bank, Read, parse_banks};
+use crate::findings::{Findings, Spending, VerdictBasis, measurement};
 use crate::model::UnsuitableOperation;
 use crate::{Budget, Check, CheckOptions, Verdict};
 
@@ -60,7 +60,7 @@ fn check(
     budget: &dyn Budget,
     demands: Demands,
 ) -> Result<Check, UnsuitableOperation> {
-    let banks = banks(operations, options.initial.as_ref())?;
+    let banks = parse_banks(operations, options.initial.as_ref())?;
     let mut findings = Findings::new(operations);
     let mut spending = Spending::new(budget);
     let held: usize = banks.iter().map(|(_, bank, _)| bank.bytes()).sum();
@@ -105,17 +105,17 @@ fn check(
             }
         }
     }
-    let mut measurements = vec![measured("reads", reads)];
+    let mut measurements = vec![measurement("reads", reads)];
     for kind in KINDS {
-        measurements.push(measured(kind, findings.count(kind)));
+        measurements.push(measurement(kind, findings.count(kind)));
     }
     if let (Some(lowest), Some(highest)) = (wrong.lowest, wrong.highest) {
-        measurements.push(measured("lowest wrong total", wide(lowest)));
-        measurements.push(measured("highest wrong total", wide(highest)));
+        measurements.push(measurement("lowest wrong total", wide(lowest)));
+        measurements.push(measurement("highest wrong total", wide(highest)));
     }
     let skewed = findings.count("wrong-total") > 0;
     let which = if is_total_known { "the right total" } else { "the same total" };
-    let summary = format!("{} with {which}", counted(reads, "read"));
+    let summary = format!("{} with {which}", format_count(reads, "read"));
     let lack = match reads {
         0 => "no read succeeded",
         _ => {
@@ -123,7 +123,7 @@ fn check(
         }
     };
     let valid = VerdictBasis::new(compared, summary, lack).without_unread_keys(operations);
-    let mut check = findings.check(demands.name, spent.or(unknown_start), valid, measurements);
+    let mut check = findings.into_check(demands.name, spent.or(unknown_start), valid, measurements);
     if check.verdict == Verdict::Invalid && skewed {
         check.broken.push("snapshot-isolation".to_owned());
     }

@@ -301,7 +301,7 @@ fn contradicts_itself(operation: &Operation, lists: bool) -> bool {
     // For each key, the last read and the writes since then.
     type Known = (Option<Vec<Value>>, Vec<Value>);
     let mut known: BTreeMap<&Value, Known> = BTreeMap::new();
-    super::cycle::parts(operation).any(|part| {
+    super::cycle::known_steps(operation).any(|part| {
         let (read, own) = known.entry(part.key).or_default();
         if !part.read {
             if !lists {

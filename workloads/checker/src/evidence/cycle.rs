@@ -6,7 +6,7 @@
 use history::{Operation, Outcome as Ended, Value};
 
 use super::document::{Cycle, CycleEdge};
-use super::object::{pieces, stated};
+use super::object::{split_step, stated_steps};
 use super::verify::{History, Outcome};
 use crate::model::Initial;
 
@@ -127,9 +127,9 @@ fn verify_edge(edge: &CycleEdge, model: &str, property: &str, history: &History<
 }
 
 /// The steps of a transaction whose values are known.
-pub(super) fn parts(operation: &Operation) -> impl DoubleEndedIterator<Item = Part<'_>> {
-    let (parts, told) = stated(operation).unwrap_or_default();
-    parts.iter().filter_map(pieces).filter_map(move |(f, key, value)| match f.as_str() {
+pub(super) fn known_steps(operation: &Operation) -> impl DoubleEndedIterator<Item = Part<'_>> {
+    let (parts, told) = stated_steps(operation).unwrap_or_default();
+    parts.iter().filter_map(split_step).filter_map(move |(f, key, value)| match f.as_str() {
         Some("r" | "read") if told => Some(Part { read: true, key, value }),
         Some("w" | "write" | "append") => Some(Part { read: false, key, value }),
         _ => None,
@@ -137,11 +137,11 @@ pub(super) fn parts(operation: &Operation) -> impl DoubleEndedIterator<Item = Pa
 }
 
 pub(super) fn reads(operation: &Operation) -> impl Iterator<Item = Part<'_>> {
-    parts(operation).filter(|part| part.read)
+    known_steps(operation).filter(|part| part.read)
 }
 
 pub(super) fn writes(operation: &Operation) -> impl DoubleEndedIterator<Item = Part<'_>> {
-    parts(operation).filter(|part| !part.read)
+    known_steps(operation).filter(|part| !part.read)
 }
 
 pub(super) fn elements(list: &Value) -> &[Value] {
@@ -205,7 +205,7 @@ fn list_rw(from: &Operation, to: &Operation, history: &History<'_>) -> bool {
 
 /// Reads of a key before the transaction's own first write to it.
 fn external_reads(operation: &Operation) -> impl Iterator<Item = Part<'_>> {
-    let parts: Vec<Part<'_>> = parts(operation).collect();
+    let parts: Vec<Part<'_>> = known_steps(operation).collect();
     let first_write = |key: &Value| parts.iter().position(|it| !it.read && it.key == key);
     let limits: Vec<Option<usize>> = parts.iter().map(|part| first_write(part.key)).collect();
     parts.into_iter().enumerate().filter_map(move |(position, part)| {

@@ -95,7 +95,7 @@ fn search(few: &[&Operation], closed: &Closed, start: &Object, kept: Kept) -> Op
         for (position, operation) in few.iter().enumerate() {
             let bit = 1 << position;
             let too_early = few.iter().enumerate().any(|(other, before)| {
-                done & (1 << other) == 0 && kept.precedes(before, operation)
+                done & (1 << other) == 0 && kept.must_precede(before, operation)
             });
             if done & bit != 0 || too_early {
                 continue;

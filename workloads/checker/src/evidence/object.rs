@@ -262,7 +262,7 @@ impl Object {
                 Ok(())
             }
             (state @ (Object::Registers { .. } | Object::Lists(_)), _) => {
-                let (parts, told) = stated(operation).ok_or_else(|| unknown(operation))?;
+                let (parts, told) = stated_steps(operation).ok_or_else(|| unknown(operation))?;
                 parts.iter().try_for_each(|part| state.apply_part(part, known, told))
             }
             _ => Err(unknown(operation)),
@@ -296,7 +296,7 @@ impl Object {
     /// Applies a step of a transaction, such as `["r", 1, null]`. `told` says whether an
     /// acknowledged read must have a result.
     fn apply_part(&mut self, part: &Value, known: bool, told: bool) -> Result<(), String> {
-        let (f, key, value) = pieces(part).ok_or_else(|| format!("cannot interpret {part}"))?;
+        let (f, key, value) = split_step(part).ok_or_else(|| format!("cannot interpret {part}"))?;
         let wrong = |held: &dyn std::fmt::Debug| Err(format!("{part}, but the state is {held:?}"));
         match (self, f.as_str()) {
             (Object::Registers { values, initial }, Some("r" | "read")) if told => {
@@ -330,7 +330,7 @@ impl Object {
 /// The steps of a transaction, and whether they include the results of reads. Some histories have
 /// the steps in only one of the two events; an invocation has the written values, but not those
 /// that were read.
-pub(super) fn stated(operation: &Operation) -> Option<(&[Value], bool)> {
+pub(super) fn stated_steps(operation: &Operation) -> Option<(&[Value], bool)> {
     let (asked, told) = (operation.invoked.as_list(), operation.result.as_list());
     match (operation.outcome, told) {
         (Outcome::Ok, Some(told)) => Some((told, true)),
@@ -339,7 +339,7 @@ pub(super) fn stated(operation: &Operation) -> Option<(&[Value], bool)> {
 }
 
 /// Function, key and value of a step. A read may omit its value, and a version may follow it.
-pub(super) fn pieces(part: &Value) -> Option<(&Value, &Value, &Value)> {
+pub(super) fn split_step(part: &Value) -> Option<(&Value, &Value, &Value)> {
     match part.as_list()? {
         [f, key, value] | [f, key, value, _] => Some((f, key, value)),
         [f, key] if matches!(f.as_str(), Some("r" | "read")) => Some((f, key, &Value::Null)),

@@ -21,7 +21,7 @@ pub enum Kept {
 
 impl Kept {
     /// Whether `one` must come before `other`.
-    pub(super) fn precedes(self, one: &Operation, other: &Operation) -> bool {
+    pub(super) fn must_precede(self, one: &Operation, other: &Operation) -> bool {
         let over = one.complete_index.filter(|_| one.outcome == Ended::Ok);
         match self {
             Kept::RealTime => over.is_some_and(|end| end < other.invoke_index),

@@ -45,16 +45,16 @@ pub(super) fn classify(
             {
                 continue;
             }
-            meter.ask(0)?;
+            meter.check_budget(0)?;
             let cycle = match pattern.rw_edges {
                 RwEdges::First => {
                     // These levels are decided by the existence of such a cycle alone.
                     let decides = level == Level::ConsistentView
-                        || level.weaker().contains(&Level::ConsistentView);
+                        || level.next_weaker_levels().contains(&Level::ConsistentView);
                     let allowance = if decides { u64::MAX / 2 } else { ALLOWANCE };
-                    search.single(pattern.free, u32::MAX, allowance, meter)?
+                    search.find_single_rw_cycle(pattern.free, u32::MAX, allowance, meter)?
                 }
-                _ => search.cycle(pattern, ALLOWANCE, meter)?,
+                _ => search.find_cycle(pattern, ALLOWANCE, meter)?,
             };
             let Some(cycle) = cycle else { continue };
             let (class, variant) = class_of(&cycle);
@@ -81,7 +81,7 @@ fn weak_levels(
         Level::ReadAtomic | Level::UpdateAtomic => (Kind::FracturedRead, WR, 2),
         _ => return Ok(()),
     };
-    if let Some(cycle) = search.single(free, longest, u64::MAX / 2, meter)? {
+    if let Some(cycle) = search.find_single_rw_cycle(free, longest, u64::MAX / 2, meter)? {
         tell(kind, &cycle, reasons, findings);
     }
     Ok(())

@@ -24,12 +24,12 @@ impl Adjacency {
     }
 
     /// Number of nodes.
-    pub(super) fn nodes(&self) -> usize {
+    pub(super) fn node_count(&self) -> usize {
         self.first.len() - 2
     }
 
     /// The targets of a node's edges.
-    pub(super) fn out(&self, node: u32) -> &[u32] {
+    pub(super) fn successors(&self, node: u32) -> &[u32] {
         &self.to[self.first[node as usize] as usize..self.first[node as usize + 1] as usize]
     }
 
@@ -43,7 +43,7 @@ impl Adjacency {
 /// component with a higher number.
 pub(crate) fn components(graph: &Adjacency) -> (Vec<u32>, u32) {
     const NEW: u32 = u32::MAX;
-    let nodes = graph.nodes();
+    let nodes = graph.node_count();
     let mut component = vec![NEW; nodes];
     // The order of discovery; later the earliest reachable node.
     let mut low = vec![NEW; nodes];
@@ -62,7 +62,7 @@ pub(crate) fn components(graph: &Adjacency) -> (Vec<u32>, u32) {
         entry.push(discovered);
         discovered += 1;
         while let Some((node, next)) = path.last_mut() {
-            let (this, out) = (*node as usize, graph.out(*node));
+            let (this, out) = (*node as usize, graph.successors(*node));
             if let Some(&target) = out.get(*next as usize) {
                 *next += 1;
                 if low[target as usize] == NEW {

@@ -30,7 +30,7 @@ impl Pattern {
     ///
     /// The layer is the memory of the path. For `After`, it is 1 if an rw edge may follow. For
     /// `First`, it is 1 after the rw edge.
-    pub(super) fn next(self, layer: u32, kind: Kinds) -> Option<u32> {
+    pub(super) fn next_layer(self, layer: u32, kind: Kinds) -> Option<u32> {
         if kind & HUB != 0 {
             return (self.rw_edges != RwEdges::Never).then_some(layer);
         }
@@ -69,7 +69,7 @@ impl CyclicComponent {
         }
         let (mut first, mut edges) = (vec![0u32], Vec::new());
         for &node in &members {
-            for &(to, version, kind) in graph.out(node) {
+            for &(to, version, kind) in graph.outgoing_edges(node) {
                 let to = scratch[to as usize];
                 if to != NONE {
                     edges.push((to, version, kind));
@@ -78,7 +78,7 @@ impl CyclicComponent {
             first.push(edges.len() as u32);
         }
         let after = members[..transactions as usize].iter().map(|&node| {
-            graph.after(node).map_or(transactions, |later| {
+            graph.first_transaction_after(node).map_or(transactions, |later| {
                 members[..transactions as usize].partition_point(|&it| it < later) as u32
             })
         });
@@ -90,18 +90,18 @@ impl CyclicComponent {
     }
 
     /// Number of nodes: transactions and hubs.
-    pub(super) fn nodes(&self) -> u32 {
+    pub(super) fn node_count(&self) -> u32 {
         self.members.len() as u32
     }
 
     /// The edges of a node: target, version and kind.
-    pub(super) fn out(&self, node: u32) -> &[(u32, u32, Kinds)] {
+    pub(super) fn outgoing_edges(&self, node: u32) -> &[(u32, u32, Kinds)] {
         &self.edges[self.first[node as usize] as usize..self.first[node as usize + 1] as usize]
     }
 
     /// The first transaction of the component that began after the end of `node`; all later ones
     /// did too.
-    pub(super) fn after(&self, node: u32) -> u32 {
+    pub(super) fn first_transaction_after(&self, node: u32) -> u32 {
         self.after.get(node as usize).copied().unwrap_or(self.transactions)
     }
 
@@ -117,26 +117,26 @@ impl CyclicComponent {
     /// The graph of states, `2 * node + layer`, with the links of the chain that represents real
     /// time.
     fn adjacency(&self, pattern: Pattern) -> (Adjacency, u32) {
-        let states = 2 * self.nodes();
+        let states = 2 * self.node_count();
         let arrival = match (pattern.free & REALTIME != 0, pattern.rw_edges) {
             (false, _) => None,
             (true, RwEdges::First) => Some(1),
-            (true, _) => pattern.next(0, REALTIME),
+            (true, _) => pattern.next_layer(0, REALTIME),
         };
         let links = if arrival.is_some() { self.transactions } else { 0 };
         let adjacency = Adjacency::new((states + links) as usize, |add| {
-            for node in 0..self.nodes() {
+            for node in 0..self.node_count() {
                 for layer in 0..2 {
-                    for &(to, _, kind) in self.out(node) {
-                        if let Some(next) = pattern.next(layer, kind) {
+                    for &(to, _, kind) in self.outgoing_edges(node) {
+                        if let Some(next) = pattern.next_layer(layer, kind) {
                             add(2 * node + layer, 2 * to + next);
                         }
                     }
                     if arrival.is_some()
-                        && pattern.next(layer, REALTIME).is_some()
-                        && self.after(node) < self.transactions
+                        && pattern.next_layer(layer, REALTIME).is_some()
+                        && self.first_transaction_after(node) < self.transactions
                     {
-                        add(2 * node + layer, states + self.after(node));
+                        add(2 * node + layer, states + self.first_transaction_after(node));
                     }
                 }
             }
@@ -163,19 +163,19 @@ impl CyclicComponent {
         // The earliest possible position of a component; a link counts as its transaction.
         let mut time = vec![u32::MAX; count as usize];
         let mut indegree = vec![0u32; count as usize];
-        for state in 0..adjacency.nodes() as u32 {
+        for state in 0..adjacency.node_count() as u32 {
             let here = component[state as usize] as usize;
             let at = if state < states { state / 2 } else { state - states };
             time[here] = time[here].min(at);
-            for &to in adjacency.out(state) {
+            for &to in adjacency.successors(state) {
                 let there = component[to as usize] as usize;
                 indegree[there] += u32::from(there != here);
             }
         }
         let condensed = Adjacency::new(count as usize, |add| {
-            for state in 0..adjacency.nodes() as u32 {
+            for state in 0..adjacency.node_count() as u32 {
                 let here = component[state as usize];
-                for &to in adjacency.out(state) {
+                for &to in adjacency.successors(state) {
                     if component[to as usize] != here {
                         add(here, component[to as usize]);
                     }
@@ -190,7 +190,7 @@ impl CyclicComponent {
         while let Some(Reverse((_, it))) = ready.pop() {
             rank[it as usize] = next;
             next += 1;
-            for &to in condensed.out(it) {
+            for &to in condensed.successors(it) {
                 indegree[to as usize] -= 1;
                 if indegree[to as usize] == 0 {
                     ready.push(Reverse((time[to as usize], to)));
@@ -204,6 +204,6 @@ impl CyclicComponent {
                 0
             }
         };
-        (0..self.nodes()).map(rank_of).collect()
+        (0..self.node_count()).map(rank_of).collect()
     }
 }

@@ -168,7 +168,7 @@ impl Problem {
             return Err(Stop::Spent(format!("limit of {DEPTH_MAX} open decisions")));
         }
         for first in [0, 1] {
-            meter.ask(reach.bytes() * (depth + 1))?;
+            meter.check_budget(reach.bytes() * (depth + 1))?;
             let mut next = reach.clone();
             if self.take(&mut next, number, first)
                 && self.search(next, open.clone(), depth + 1, meter)?
@@ -242,7 +242,7 @@ impl Problem {
 }
 
 /// Removes transactions that the contradiction does not need.
-pub(super) fn smallest(
+pub(super) fn minimise_contradiction(
     mut of: Vec<u32>,
     reads: &Reads,
     snapshots: bool,

@@ -27,7 +27,7 @@ impl Findings {
 
     /// Whether anomalies of this kind count.
     pub(super) fn are_wanted(&self, kind: Kind) -> bool {
-        self.filter.is_empty() || self.filter.counts(&kind.to_string())
+        self.filter.is_empty() || self.filter.includes_kind(&kind.to_string())
     }
 
     /// Number of anomalies of each kind that does not count.
@@ -63,7 +63,7 @@ impl Findings {
     }
 
     /// Number of anomalies of each kind, the most severe kind first.
-    pub(super) fn counts(&self) -> &BTreeMap<Kind, usize> {
+    pub(super) fn counts_by_kind(&self) -> &BTreeMap<Kind, usize> {
         &self.counts
     }
 

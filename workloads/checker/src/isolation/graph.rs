@@ -61,7 +61,7 @@ impl Edges {
     }
 
     /// Adds rw edges from every reader to all writers (given with their versions), except to itself.
-    pub(super) fn miss(&mut self, readers: &[u32], writers: &[(u32, u32)]) {
+    pub(super) fn add_anti_dependencies(&mut self, readers: &[u32], writers: &[(u32, u32)]) {
         if readers.len() * writers.len() <= 2 * (readers.len() + writers.len()) {
             for &reader in readers {
                 for &(writer, version) in writers {
@@ -102,7 +102,7 @@ impl Edges {
 
     /// Adds a chain of hubs: each leads to a writer (with its version) and to the next hub. Returns
     /// the first one.
-    pub(super) fn chain(&mut self, writers: &[(u32, u32)]) -> u32 {
+    pub(super) fn add_hub_chain(&mut self, writers: &[(u32, u32)]) -> u32 {
         let (first, count) = (self.nodes, writers.len() as u32);
         self.nodes += count;
         for (&(writer, version), at) in writers.iter().zip(0..) {
@@ -181,17 +181,17 @@ impl Graph {
     }
 
     /// The edges of a node: target, version and kind.
-    pub(super) fn out(&self, node: u32) -> &[(u32, u32, Kinds)] {
+    pub(super) fn outgoing_edges(&self, node: u32) -> &[(u32, u32, Kinds)] {
         &self.edges[self.first[node as usize] as usize..self.first[node as usize + 1] as usize]
     }
 
     /// The first transaction that began after the end of this one.
-    pub(super) fn after(&self, transaction: u32) -> Option<u32> {
+    pub(super) fn first_transaction_after(&self, transaction: u32) -> Option<u32> {
         Some(self.after[transaction as usize]).filter(|&later| later != NONE)
     }
 
     /// Number of nodes: transactions and hubs.
-    pub(super) fn nodes(&self) -> u32 {
+    pub(super) fn node_count(&self) -> u32 {
         (self.first.len() - 2) as u32
     }
 
@@ -215,7 +215,7 @@ impl Graph {
         }
         let mut components: Vec<Vec<u32>> = Vec::new();
         let mut index_of: FxHashMap<u32, usize> = FxHashMap::default();
-        for node in 0..self.nodes() {
+        for node in 0..self.node_count() {
             let component = component[node as usize];
             if sizes[component as usize] > 1 {
                 let index = *index_of.entry(component).or_insert(components.len());
@@ -230,7 +230,10 @@ impl Graph {
 
     /// The transactions that took effect, in topological order: each one comes after all that it
     /// depends on. None if the graph has cycles.
-    pub(super) fn order(&self, meter: &mut Meter<'_>) -> Result<Option<Vec<u32>>, Stop> {
+    pub(super) fn topological_order(
+        &self,
+        meter: &mut Meter<'_>,
+    ) -> Result<Option<Vec<u32>>, Stop> {
         let component = self.components(meter)?;
         let mut order: Vec<u32> =
             (0..self.transactions).filter(|&it| self.present[it as usize]).collect();
@@ -245,15 +248,15 @@ impl Graph {
     /// Real time is represented by a chain: a transaction leads to the link of the first one that
     /// began after its end, and a link leads to its transaction and to the next link.
     fn components(&self, meter: &mut Meter<'_>) -> Result<Vec<u32>, Stop> {
-        let nodes = self.nodes();
+        let nodes = self.node_count();
         let chained = self.after.iter().any(|&later| later != NONE);
         let links = if chained { self.transactions } else { 0 };
         let adjacency = Adjacency::new((nodes + links) as usize, |add| {
             for node in 0..nodes {
-                self.out(node).iter().for_each(|&(to, ..)| add(node, to));
+                self.outgoing_edges(node).iter().for_each(|&(to, ..)| add(node, to));
             }
             for link in 0..links {
-                if let Some(later) = self.after(link) {
+                if let Some(later) = self.first_transaction_after(link) {
                     add(link, nodes + later);
                 }
                 if self.present[link as usize] {
@@ -264,7 +267,7 @@ impl Graph {
                 }
             }
         });
-        meter.ask(adjacency.bytes() + adjacency.nodes() * 12)?;
+        meter.check_budget(adjacency.bytes() + adjacency.node_count() * 12)?;
         Ok(components(&adjacency).0)
     }
 }

@@ -13,7 +13,7 @@ use super::meter::{Meter, Stop};
 use super::reasons::Reasons;
 use super::transactions::{Model, NONE, Transactions};
 use super::words;
-use crate::findings::unanswered;
+use crate::findings::describe_unanswered;
 use crate::model::UnsuitableOperation;
 use crate::{AnomalyFilter, Budget, Check, Measurement, Verdict, Witness};
 
@@ -72,9 +72,9 @@ fn judge_lists(
     outcome: &mut Outcome,
 ) -> Result<(), Stop> {
     let transactions = Transactions::read(operations, Model::ListAppend, meter)?;
-    meter.hold(transactions.bytes())?;
+    meter.record_memory(transactions.bytes())?;
     let versions = list_append::Versions::new(&transactions, meter)?;
-    meter.hold(transactions.bytes() + versions.bytes())?;
+    meter.record_memory(transactions.bytes() + versions.bytes())?;
     doubt_ambiguous(&transactions, &versions.writes, outcome);
     versions.check_orders(&transactions, &mut outcome.findings, meter)?;
     list_append::check_internal(&transactions, &versions, &mut outcome.findings, meter)?;
@@ -101,7 +101,7 @@ fn judge_lists(
     let held = held + ordered.as_ref().map_or(0, Graph::bytes);
     judge_edges(graph, &reasons, level, held, meter, outcome)?;
     if let Some(ordered) = ordered {
-        outcome.order = ordered.order(meter)?;
+        outcome.order = ordered.topological_order(meter)?;
     }
     Ok(())
 }
@@ -112,12 +112,12 @@ pub(super) fn doubt_ambiguous(
     writes: &super::writes::Writes,
     outcome: &mut Outcome,
 ) {
-    if let Some((writer, key, value)) = writes.ambiguity() {
+    if let Some((writer, key, value)) = writes.first_duplicate_write() {
         outcome.doubts.push(format!(
             "{} was written to {} more than once (again at event {}), so it is unknown which \
              write was read",
-            words::plain(&transactions.values.values[value as usize]),
-            words::plain(&transactions.keys[key as usize]),
+            words::format_unquoted(&transactions.values.values[value as usize]),
+            words::format_unquoted(&transactions.keys[key as usize]),
             transactions.operations[writer as usize].invoke_index,
         ));
     }
@@ -132,14 +132,14 @@ pub(super) fn judge_edges(
     meter: &mut Meter<'_>,
     outcome: &mut Outcome,
 ) -> Result<(), Stop> {
-    meter.hold(held + graph.bytes())?;
+    meter.record_memory(held + graph.bytes())?;
     if graph.has_no_data() {
         let doubt = "no transaction read or overwrote what another one wrote";
         outcome.doubts.push(doubt.to_owned());
     }
     let components = graph.cyclic_components(meter)?;
     let mut scratch =
-        if components.is_empty() { vec![] } else { vec![NONE; graph.nodes() as usize] };
+        if components.is_empty() { vec![] } else { vec![NONE; graph.node_count() as usize] };
     for members in components {
         let component = CyclicComponent::new(&graph, members, &mut scratch);
         let (existing, findings) = (&mut outcome.existing, &mut outcome.findings);
@@ -171,11 +171,12 @@ pub(super) fn conclude(
         Err(Stop::Unsuitable(unsuitable)) => return Err(unsuitable),
     };
     let transactions = operations.len();
-    let broken = Levels::broken(outcome.kinds());
+    let broken = Levels::violated_by(outcome.kinds());
     let name = level.name();
     let counted = |breaking: bool| {
-        let counts = outcome.findings.counts().iter();
-        let of = counts.filter(|(kind, _)| Levels::broken([**kind]).contains(judged) == breaking);
+        let counts = outcome.findings.counts_by_kind().iter();
+        let of =
+            counts.filter(|(kind, _)| Levels::violated_by([**kind]).contains(judged) == breaking);
         of.map(|(kind, count)| format!("{kind} ({count})")).collect::<Vec<_>>().join(", ")
     };
     let (mut breaking, mut others) = (counted(true), counted(false));
@@ -185,7 +186,8 @@ pub(super) fn conclude(
     if breaking.is_empty()
         && let Some(Assumed { implied: true, findings, .. }) = &outcome.assumed
     {
-        let counts = findings.counts().iter().map(|(kind, count)| format!("{kind} ({count})"));
+        let counts =
+            findings.counts_by_kind().iter().map(|(kind, count)| format!("{kind} ({count})"));
         breaking = counts.collect::<Vec<_>>().join(", ");
     }
     if !others.is_empty() {
@@ -224,12 +226,12 @@ pub(super) fn conclude(
                 format!("{transactions} transactions, no anomaly that {name} rules out{others}")
             }
         };
-        (Verdict::Valid, summary + &unanswered(operations))
+        (Verdict::Valid, summary + &describe_unanswered(operations))
     };
     let count = |count: usize| Value::from(count as u64);
     let mut measurements =
         vec![Measurement { name: "transactions".to_owned(), value: count(transactions) }];
-    for (kind, &number) in outcome.findings.counts() {
+    for (kind, &number) in outcome.findings.counts_by_kind() {
         measurements.push(Measurement { name: kind.to_string(), value: count(number) });
     }
     let mut anomalies = outcome.findings.into_shown();

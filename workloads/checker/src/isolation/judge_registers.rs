@@ -15,7 +15,7 @@
 
 use history::Operation;
 
-use super::exact::{Problem, smallest};
+use super::exact::{Problem, minimise_contradiction};
 use super::findings::Findings;
 use super::graph::{Edges, Graph};
 use super::judge::{Assumed, Outcome, conclude, doubt_ambiguous, judge_edges};
@@ -77,10 +77,10 @@ fn judge(
     outcome: &mut Outcome,
 ) -> Result<(), Stop> {
     let transactions = Transactions::read(operations, Model::RwRegister, meter)?;
-    meter.hold(transactions.bytes())?;
+    meter.record_memory(transactions.bytes())?;
     let sources = Sources::new(&transactions, initial, meter)?;
     let held = transactions.bytes() + sources.writes.bytes();
-    meter.hold(held)?;
+    meter.record_memory(held)?;
     doubt_ambiguous(&transactions, &sources.writes, outcome);
     rw_register::check_forbidden_reads(&transactions, &sources, &mut outcome.findings, meter)?;
     let versions = Versions::new(&transactions, &sources, &mut outcome.findings, meter)?;
@@ -118,7 +118,7 @@ impl Registers<'_, '_> {
     /// Decides a weak level. If it is violated, decides weaker ones as well, to report the weakest.
     fn weak(&self, level: Weak, meter: &mut Meter<'_>, outcome: &mut Outcome) -> Result<(), Stop> {
         let reads = Reads::new(self.transactions, self.sources, Sessions::Count, meter)?;
-        meter.hold(self.held + reads.bytes())?;
+        meter.record_memory(self.held + reads.bytes())?;
         self.weaker(level, &reads, meter, outcome).map(|_| ())
     }
 
@@ -161,7 +161,7 @@ impl Registers<'_, '_> {
         outcome.incomplete = Some("reads do not reveal the order of all writes");
         self.implied(level, meter, outcome)?;
         let (edges, present) = self.sure(level, meter, outcome)?;
-        if level >= Level::ConsistentView && !Levels::broken(outcome.kinds()).contains(level) {
+        if level >= Level::ConsistentView && !Levels::violated_by(outcome.kinds()).contains(level) {
             // In an order that keeps real time, both assumptions hold.
             let implied = level == Level::StrictSerializable;
             self.assume(level, implied, edges, present, meter, outcome)?;
@@ -223,7 +223,7 @@ impl Registers<'_, '_> {
         let graph = Graph::new(transactions, edges, present, in_real_time(level));
         let mut more = Outcome::default();
         judge_edges(graph, &self.reasons(), level, self.held, meter, &mut more)?;
-        if Levels::broken(more.kinds()).contains(level) {
+        if Levels::violated_by(more.kinds()).contains(level) {
             let assumption = if realtime {
                 "if writes follow reads and each key is linearizable"
             } else {
@@ -247,7 +247,7 @@ impl Registers<'_, '_> {
         let (edges, present) = self.sure(level, meter, outcome)?;
         let order = sessions(level);
         let reads = Reads::new(self.transactions, self.sources, order, meter)?;
-        meter.hold(self.held + reads.bytes())?;
+        meter.record_memory(self.held + reads.bytes())?;
         let implied = match order {
             Sessions::Ignore if self.transactions.len() > CAUSES_MAX => Weak::ReadAtomic,
             _ => Weak::Causal,
@@ -257,11 +257,11 @@ impl Registers<'_, '_> {
             // `causal` includes the order of processes, so its anomalies do not prove this.
             outcome.existing.insert(no_order(level));
         }
-        if Levels::broken(outcome.kinds()).contains(level) {
+        if Levels::violated_by(outcome.kinds()).contains(level) {
             return Ok(());
         }
         self.assume(level, true, edges, present, meter, outcome)?;
-        if Levels::broken(outcome.kinds()).contains(level) {
+        if Levels::violated_by(outcome.kinds()).contains(level) {
             return Ok(());
         }
         let snapshots =
@@ -274,7 +274,7 @@ impl Registers<'_, '_> {
                 if !problem.solve(meter)? {
                     let kind = no_order(level);
                     outcome.existing.insert(kind);
-                    let core = smallest(all, &reads, snapshots, meter)?;
+                    let core = minimise_contradiction(all, &reads, snapshots, meter)?;
                     outcome.findings.add(kind, || self.contradiction(kind, &core, &reads));
                 }
             }
@@ -287,7 +287,7 @@ impl Registers<'_, '_> {
         let (mut lines, mut keys) = (Vec::new(), Vec::new());
         for (&reader, at) in core.iter().zip(0..) {
             for read in reads.of(reader).iter().filter(|read| read.external) {
-                let key = words::plain(&self.transactions.keys[read.key as usize]);
+                let key = words::format_unquoted(&self.transactions.keys[read.key as usize]);
                 let label = words::label(at);
                 keys.push(read.key);
                 if read.writer == INITIAL {

@@ -128,7 +128,7 @@ pub fn level_allows(level: &str, anomaly: &str) -> bool {
     let level = Level::ALL.iter().find(|known| known.name() == level);
     let kinds = kinds_with(&[OF_LISTS, OF_REGISTERS].concat());
     let kind = kinds.into_iter().find(|kind| kind.to_string() == anomaly);
-    level.zip(kind).is_some_and(|(level, kind)| !Levels::broken([kind]).contains(*level))
+    level.zip(kind).is_some_and(|(level, kind)| !Levels::violated_by([kind]).contains(*level))
 }
 
 fn kinds_with(own: &[Kind]) -> Vec<Kind> {

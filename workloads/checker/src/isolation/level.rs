@@ -25,7 +25,7 @@ macro_rules! levels {
             }
 
             /// The next weaker levels, which this one implies.
-            pub const fn weaker(self) -> &'static [Level] {
+            pub const fn next_weaker_levels(self) -> &'static [Level] {
                 match self { $(Level::$level => &[$(Level::$weaker),*],)* }
             }
         }
@@ -99,7 +99,7 @@ pub struct Levels(u32);
 
 impl Levels {
     /// The levels that anomalies of these kinds violate.
-    pub(super) fn broken(kinds: impl IntoIterator<Item = Kind>) -> Levels {
+    pub(super) fn violated_by(kinds: impl IntoIterator<Item = Kind>) -> Levels {
         let mut levels = Levels::default();
         for kind in kinds {
             for &level in breaks(kind) {
@@ -108,7 +108,7 @@ impl Levels {
         }
         // Weaker levels come first in the table, so one pass finds all stronger ones.
         for &level in Level::ALL {
-            if level.weaker().iter().any(|&weaker| levels.contains(weaker)) {
+            if level.next_weaker_levels().iter().any(|&weaker| levels.contains(weaker)) {
                 levels.0 |= 1 << level as u32;
             }
         }
@@ -127,7 +127,9 @@ impl Levels {
 
     /// The weakest levels of the set, if it contains all stronger ones.
     pub(crate) fn weakest(self) -> impl Iterator<Item = Level> {
-        self.iter().filter(move |level| !level.weaker().iter().any(|&weaker| self.contains(weaker)))
+        self.iter().filter(move |level| {
+            !level.next_weaker_levels().iter().any(|&weaker| self.contains(weaker))
+        })
     }
 }
 
@@ -175,25 +177,25 @@ mod tests {
     use super::*;
 
     fn weakest(kinds: &[Kind]) -> Vec<&'static str> {
-        Levels::broken(kinds.iter().copied()).weakest().map(Level::name).collect()
+        Levels::violated_by(kinds.iter().copied()).weakest().map(Level::name).collect()
     }
 
     #[test]
     fn weaker_levels_come_first() {
         for &level in Level::ALL {
-            assert!(level.weaker().iter().all(|&weaker| weaker < level), "{level:?}");
+            assert!(level.next_weaker_levels().iter().all(|&weaker| weaker < level), "{level:?}");
         }
     }
 
     #[test]
     fn every_level_is_implied_by_strict_serializability() {
-        let all = Levels::broken([Kind::ThinAirRead]);
+        let all = Levels::violated_by([Kind::ThinAirRead]);
         assert_eq!(all.iter().count(), Level::ALL.len());
         for &level in Level::ALL {
             let mut below = vec![Level::StrictSerializable];
             let mut at = 0;
             while at < below.len() {
-                below.extend(below[at].weaker());
+                below.extend(below[at].next_weaker_levels());
                 at += 1;
             }
             assert!(below.contains(&level), "{level:?}");
@@ -218,6 +220,6 @@ mod tests {
             ["strong-snapshot-isolation"]
         );
         assert_eq!(weakest(&[Kind::LostUpdate]), ["cursor-stability", "update-atomic"]);
-        assert!(!Levels::broken([Kind::LostUpdate]).contains(Level::Causal));
+        assert!(!Levels::violated_by([Kind::LostUpdate]).contains(Level::Causal));
     }
 }

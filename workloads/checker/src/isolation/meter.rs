@@ -29,9 +29,9 @@ impl<'a> Meter<'a> {
     }
 
     /// Records memory that stays in use.
-    pub(super) fn hold(&mut self, bytes: usize) -> Result<(), Stop> {
+    pub(super) fn record_memory(&mut self, bytes: usize) -> Result<(), Stop> {
         self.held = bytes;
-        self.ask(0)
+        self.check_budget(0)
     }
 
     /// Counts a step. `bytes` is additional memory in use.
@@ -41,11 +41,11 @@ impl<'a> Meter<'a> {
             return Ok(());
         }
         self.steps = 0;
-        self.ask(bytes())
+        self.check_budget(bytes())
     }
 
     /// Checks the budget at once.
-    pub(super) fn ask(&self, bytes: usize) -> Result<(), Stop> {
+    pub(super) fn check_budget(&self, bytes: usize) -> Result<(), Stop> {
         self.budget.exhausted(self.held + bytes).map_or(Ok(()), |spent| Err(Stop::Spent(spent)))
     }
 }

@@ -3,7 +3,7 @@
 use super::graph::{PROCESS, REALTIME, RW, WR, WW};
 use super::search::Step;
 use super::transactions::{NONE, Transactions, external_reads};
-use super::words::{list, plain};
+use super::words::{format_list, format_unquoted};
 use super::writes::Writes;
 use crate::DependencyEdge;
 
@@ -51,8 +51,8 @@ impl Reasons<'_, '_> {
             REALTIME => format!("{to} began after {from} had completed"),
             _ => {
                 let write = self.writes.list[step.version as usize];
-                let key = plain(&self.transactions.keys[write.key as usize]);
-                let value = plain(&self.transactions.values.values[write.value as usize]);
+                let key = format_unquoted(&self.transactions.keys[write.key as usize]);
+                let value = format_unquoted(&self.transactions.values.values[write.value as usize]);
                 match self.order {
                     Some((lengths, order)) => {
                         let length = lengths[step.version as usize];
@@ -83,7 +83,7 @@ impl Reasons<'_, '_> {
                 });
                 let before = before.map(|&append| {
                     let value = self.writes.list[append as usize].value;
-                    plain(&self.transactions.values.values[value as usize])
+                    format_unquoted(&self.transactions.values.values[value as usize])
                 });
                 let before = before.unwrap_or_default();
                 if length == 0 {
@@ -99,7 +99,7 @@ impl Reasons<'_, '_> {
             }
             WR => {
                 let read = self.list_read(step.to, number, |list| {
-                    list.last().is_some_and(|last| plain(last) == element)
+                    list.last().is_some_and(|last| format_unquoted(last) == element)
                 });
                 format!("{to} read {key} = {read}, whose last element {element} is from {from}")
             }
@@ -126,7 +126,7 @@ impl Reasons<'_, '_> {
             .filter(|step| !step.write && step.key == key)
             .map(|step| self.transactions.lists[step.value as usize]);
         let first = lists.clone().next().unwrap_or(&[]);
-        list(lists.find(|list| fits(list)).unwrap_or(first))
+        format_list(lists.find(|list| fits(list)).unwrap_or(first))
     }
 
     fn register_reason(&self, step: &Step, from: &str, to: &str, key: &str, value: &str) -> String {
@@ -135,7 +135,7 @@ impl Reasons<'_, '_> {
             let mut reads = external_reads(self.transactions.steps(reader));
             let read = reads.find(|read| read.key == number);
             let read = read.map(|read| &self.transactions.values.values[read.value as usize]);
-            read.map(plain).unwrap_or_default()
+            read.map(format_unquoted).unwrap_or_default()
         };
         match step.kind {
             WW => {

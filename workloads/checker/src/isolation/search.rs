@@ -31,7 +31,7 @@ pub(super) struct Search<'c> {
 
 impl<'c> Search<'c> {
     pub(super) fn new(component: &'c CyclicComponent) -> Self {
-        let states = 2 * component.nodes() as usize;
+        let states = 2 * component.node_count() as usize;
         Self {
             component,
             seen: vec![0; states],
@@ -45,7 +45,7 @@ impl<'c> Search<'c> {
 
     /// A short cycle of the pattern; the shortest one, unless the search exceeds about `allowance`
     /// edges. Finds a cycle if there is one.
-    pub(super) fn cycle(
+    pub(super) fn find_cycle(
         &mut self,
         pattern: Pattern,
         allowance: u64,
@@ -82,7 +82,7 @@ impl<'c> Search<'c> {
     }
 
     /// A short cycle with exactly one rw edge, within about `allowance` edges.
-    pub(super) fn single(
+    pub(super) fn find_single_rw_cycle(
         &mut self,
         free: Kinds,
         longest: u32,
@@ -99,9 +99,9 @@ impl<'c> Search<'c> {
             // Hubs have low ranks, because they only have outgoing edges, which are followed.
             let promising = self
                 .component
-                .out(node)
+                .outgoing_edges(node)
                 .iter()
-                .any(|&(to, _, kind)| pattern.next(0, kind).is_some() && inside(2 * to));
+                .any(|&(to, _, kind)| pattern.next_layer(0, kind).is_some() && inside(2 * to));
             if !promising {
                 continue;
             }
@@ -144,9 +144,9 @@ impl<'c> Search<'c> {
             let (node, layer) = (state / 2, state % 2);
             let far = self.far[state as usize];
             meter.step(|| self.seen.len() * 24)?;
-            self.spent += 1 + component.out(node).len() as u64;
-            for &(to, version, kind) in component.out(node) {
-                let Some(next) = pattern.next(layer, kind) else { continue };
+            self.spent += 1 + component.outgoing_edges(node).len() as u64;
+            for &(to, version, kind) in component.outgoing_edges(node) {
+                let Some(next) = pattern.next_layer(layer, kind) else { continue };
                 let cost = u32::from(kind & HUB == 0);
                 if far + cost > longest {
                     continue;
@@ -158,10 +158,13 @@ impl<'c> Search<'c> {
                 }
                 self.visit(target, (state, version, kind), far + cost, &inside);
             }
-            let realtime =
-                if pattern.free & REALTIME != 0 { pattern.next(layer, REALTIME) } else { None };
+            let realtime = if pattern.free & REALTIME != 0 {
+                pattern.next_layer(layer, REALTIME)
+            } else {
+                None
+            };
             if let Some(next) = realtime.filter(|_| far < longest) {
-                let later = component.after(node);
+                let later = component.first_transaction_after(node);
                 if goal % 2 == next && goal / 2 >= later && goal / 2 < component.transactions {
                     self.from[goal as usize] = (state, NONE, REALTIME);
                     return Ok(Some(self.path(start, goal)));
@@ -236,7 +239,7 @@ impl<'c> Search<'c> {
                     }
                     let inner = steps[first..second].to_vec();
                     let outer = [&steps[second..], &steps[..first]].concat();
-                    steps = if follows(&inner, pattern) { inner } else { outer };
+                    steps = if matches_pattern(&inner, pattern) { inner } else { outer };
                     continue 'again;
                 }
             }
@@ -246,7 +249,7 @@ impl<'c> Search<'c> {
 }
 
 /// Whether a closed walk matches the pattern.
-pub(super) fn follows(steps: &[Step], pattern: Pattern) -> bool {
+pub(super) fn matches_pattern(steps: &[Step], pattern: Pattern) -> bool {
     let RwEdges::After(kinds) = pattern.rw_edges else { return true };
     (0..steps.len()).all(|at| {
         let before = steps[(at + steps.len() - 1) % steps.len()];

@@ -61,7 +61,7 @@ pub(super) struct Versioned {
 }
 
 /// The steps on the same key before the one at this position, the latest first.
-pub(super) fn earlier(steps: &[Micro], at: usize) -> impl Iterator<Item = &Micro> {
+pub(super) fn earlier_steps_on_key(steps: &[Micro], at: usize) -> impl Iterator<Item = &Micro> {
     std::iter::successors(Some(&steps[at]), |step| steps.get(step.before as usize)).skip(1)
 }
 

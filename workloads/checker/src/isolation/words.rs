@@ -21,7 +21,7 @@ pub(super) fn label(position: usize) -> String {
 }
 
 /// Formats a key or value, without quotation marks around text.
-pub(super) fn plain(value: &Value) -> String {
+pub(super) fn format_unquoted(value: &Value) -> String {
     match value {
         Value::Text(text) => shortened(text, VALUE_SHOWN),
         other => shortened(&other.to_string(), VALUE_SHOWN),
@@ -29,10 +29,10 @@ pub(super) fn plain(value: &Value) -> String {
 }
 
 /// Formats a list, such as `[1, 2]` or `[…, 8, 9, 10, 11] (11 elements)`.
-pub(super) fn list(elements: &[Value]) -> String {
+pub(super) fn format_list(elements: &[Value]) -> String {
     let shown = elements.len().saturating_sub(ELEMENTS_SHOWN);
     let shown = if shown <= 2 { 0 } else { shown };
-    let texts: Vec<String> = elements[shown..].iter().map(plain).collect();
+    let texts: Vec<String> = elements[shown..].iter().map(format_unquoted).collect();
     match shown {
         0 => format!("[{}]", texts.join(", ")),
         _ => format!("[…, {}] ({} elements)", texts.join(", "), elements.len()),
@@ -50,15 +50,15 @@ fn deeds(operation: &Operation, model: Model, keys: &[&Value]) -> String {
     let of_interest = steps.iter().filter(matters).take(2 * STEPS_SHOWN);
     let mut texts: Vec<String> = of_interest
         .map(|step| {
-            let (key, value) = (plain(&step[1]), &step[2]);
+            let (key, value) = (format_unquoted(&step[1]), &step[2]);
             match step[0].as_str() {
-                Some("append") => format!("append {} to {key}", plain(value)),
-                Some("w" | "write") => format!("write {key} = {}", plain(value)),
+                Some("append") => format!("append {} to {key}", format_unquoted(value)),
+                Some("w" | "write") => format!("write {key} = {}", format_unquoted(value)),
                 _ if operation.outcome != Outcome::Ok => format!("read {key}"),
                 _ => match value {
-                    Value::List(elements) => format!("read {key} = {}", list(elements)),
+                    Value::List(elements) => format!("read {key} = {}", format_list(elements)),
                     Value::Null if model == Model::ListAppend => format!("read {key} = []"),
-                    other => format!("read {key} = {}", plain(other)),
+                    other => format!("read {key} = {}", format_unquoted(other)),
                 },
             }
         })
@@ -125,16 +125,16 @@ pub(super) fn anomaly(
 
 /// The kind of the anomaly, and the levels that it violates.
 fn verdict(kind: Kind) -> String {
-    let levels: Vec<&str> = Levels::broken([kind]).weakest().map(Level::name).collect();
+    let levels: Vec<&str> = Levels::violated_by([kind]).weakest().map(Level::name).collect();
     format!(
         "This is {kind} ({}): {} and all stronger levels rule it out.",
-        gloss(kind),
+        describe_kind(kind),
         levels.join(", ")
     )
 }
 
 /// The kind in plain words.
-pub(super) fn gloss(kind: Kind) -> &'static str {
+pub(super) fn describe_kind(kind: Kind) -> &'static str {
     match kind {
         Kind::DuplicateElements => "an element is in a list twice",
         Kind::NonMonotonicRead => "a transaction was observed, and later missed by the same reader",

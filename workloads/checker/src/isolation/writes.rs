@@ -82,7 +82,7 @@ impl Writes {
     }
 
     /// The failed transaction that wrote this value.
-    pub(super) fn failed(&self, key: u32, value: u32) -> Option<u32> {
+    pub(super) fn failed_writer(&self, key: u32, value: u32) -> Option<u32> {
         self.failed.get(&pair(key, value)).copied()
     }
 
@@ -97,7 +97,7 @@ impl Writes {
     }
 
     /// The first value that was written to a key more than once, and a transaction that did so.
-    pub(super) fn ambiguity(&self) -> Option<(u32, u32, u32)> {
+    pub(super) fn first_duplicate_write(&self) -> Option<(u32, u32, u32)> {
         let of = |(&pair, &writer): (&u64, &u32)| (writer, (pair >> 32) as u32, pair as u32);
         self.ambiguous.iter().map(of).min()
     }

@@ -42,7 +42,7 @@ pub(super) fn early_polls(
 }
 
 /// Reports one cycle in each group of transactions that poll each other's messages.
-pub(super) fn cycles(traffic: &Traffic<'_>, findings: &mut Findings<'_>) {
+pub(super) fn report_cycles(traffic: &Traffic<'_>, findings: &mut Findings<'_>) {
     let count = traffic.actions.len();
     let graph = Adjacency::new(count, |edge| {
         for reader in 0..count {

@@ -1,14 +1,14 @@
 //! The check of Kafka-like logs, and anomalies of single messages.
 
-use history::plural::counted;
+use history::plural::format_count;
 use history::{Operation, Outcome};
 use rustc_hash::FxHashSet;
 
-use super::cycles::{cycles, early_polls};
+use super::cycles::{early_polls, report_cycles};
 use super::logs::Logs;
-use super::order::orders;
+use super::order::check_process_orders;
 use super::traffic::{Action, Message, Traffic};
-use crate::findings::{Findings, Spending, VerdictBasis, measured};
+use crate::findings::{Findings, Spending, VerdictBasis, measurement};
 use crate::model::UnsuitableOperation;
 use crate::order::expect_some;
 use crate::{Budget, Check, CheckOptions};
@@ -63,22 +63,22 @@ fn judge(
     let bytes = traffic.bytes() + logs.bytes();
     let spent = judge.all(tail, bytes, &mut spending).err();
     let measurements = vec![
-        measured("messages acknowledged", judge.acknowledged),
-        measured("messages polled", judge.polled),
-        measured("messages unseen", judge.unseen),
-        measured("messages lost", judge.findings.count("lost-write")),
+        measurement("messages acknowledged", judge.acknowledged),
+        measurement("messages polled", judge.polled),
+        measurement("messages unseen", judge.unseen),
+        measurement("messages lost", judge.findings.count("lost-write")),
     ];
     let polled_from = traffic.fates.iter().filter(|fate| fate.seen).map(|fate| fate.key);
     let keys = polled_from.collect::<FxHashSet<u32>>().len() as u64;
     let summary = format!(
         "{} polled from {}, in order",
-        counted(judge.polled, "message"),
-        counted(keys, "log")
+        format_count(judge.polled, "message"),
+        format_count(keys, "log")
     );
     let valid = VerdictBasis::new(judge.polled, summary, "no poll returned a message")
-        .without(judge.unseen, "acknowledged message", "that nobody polled")
+        .with_unchecked(judge.unseen, "acknowledged message", "that nobody polled")
         .without_others(operations, FUNCTIONS);
-    Ok(judge.findings.check(name, spent, valid, measurements))
+    Ok(judge.findings.into_check(name, spent, valid, measurements))
 }
 
 struct Judge<'a, 't> {
@@ -101,8 +101,15 @@ impl Judge<'_, '_> {
         self.lost(tail);
         spending.step(self.traffic.actions.len(), bytes)?;
         early_polls(self.operations, self.traffic, &mut self.findings);
-        cycles(self.traffic, &mut self.findings);
-        orders(self.operations, self.traffic, self.logs, &mut self.findings, bytes, spending)
+        report_cycles(self.traffic, &mut self.findings);
+        check_process_orders(
+            self.operations,
+            self.traffic,
+            self.logs,
+            &mut self.findings,
+            bytes,
+            spending,
+        )
     }
 
     /// The operations that show a message: its sender, and its first reader.
@@ -137,7 +144,7 @@ impl Judge<'_, '_> {
                         },
                     );
                 }
-                let place = |it: &&Message| self.logs.place(**it);
+                let place = |it: &&Message| self.logs.place_of(**it);
                 twice.extend(messages.iter().filter(|it| {
                     place(it).is_some_and(|it| it.first == position && it.last > position)
                 }));
@@ -211,7 +218,7 @@ impl Judge<'_, '_> {
         let mut furthest: Vec<Option<(u32, Message)>> = vec![None; self.logs.logs.len()];
         for (message, fate) in (0_u32..).zip(&self.traffic.fates) {
             self.polled += u64::from(fate.seen);
-            let Some(place) = self.logs.place(message).filter(|_| fate.reader.is_some()) else {
+            let Some(place) = self.logs.place_of(message).filter(|_| fate.reader.is_some()) else {
                 continue;
             };
             let furthest = &mut furthest[fate.key as usize];
@@ -230,7 +237,7 @@ impl Judge<'_, '_> {
             let key = Some(&self.traffic.keys[fate.key as usize]);
             let text = self.traffic.text(message);
             let later = furthest[fate.key as usize].filter(|&(position, _)| {
-                self.logs.place(message).is_some_and(|place| place.last < position)
+                self.logs.place_of(message).is_some_and(|place| place.last < position)
             });
             if let Some((_, later)) = later {
                 let reader = self.traffic.fates[later as usize].reader;

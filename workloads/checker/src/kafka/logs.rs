@@ -80,7 +80,7 @@ impl Logs {
     }
 
     /// The positions of a message.
-    pub(super) fn place(&self, message: Message) -> Option<Place> {
+    pub(super) fn place_of(&self, message: Message) -> Option<Place> {
         self.places[message as usize]
     }
 
@@ -89,7 +89,7 @@ impl Logs {
     ///
     /// None if it is unknown, or not the same in all observations.
     pub(super) fn distance(&self, first: Message, second: Message) -> Option<i64> {
-        let (first, second) = (self.place(first)?, self.place(second)?);
+        let (first, second) = (self.place_of(first)?, self.place_of(second)?);
         let unique = first.first == first.last && second.first == second.last;
         unique.then(|| i64::from(second.first) - i64::from(first.first))
     }

@@ -28,7 +28,7 @@ enum Disorder {
 }
 
 /// Judges the order of the sends and polls of each process.
-pub(super) fn orders<'a>(
+pub(super) fn check_process_orders<'a>(
     operations: &'a [Operation],
     traffic: &Traffic<'a>,
     logs: &Logs,
@@ -179,7 +179,7 @@ impl Order<'_, '_, '_> {
     /// Describes the messages between a message and another one further on.
     fn skipped(&self, key: u32, first: Message, distance: i64) -> String {
         let log = &self.logs.logs[key as usize];
-        let from = self.logs.place(first).map_or(0, |place| place.first as usize);
+        let from = self.logs.place_of(first).map_or(0, |place| place.first as usize);
         let mut names: Vec<String> = (1..distance.min(NAMED_MAX + 1))
             .filter_map(|step| log.slots.get(from + step as usize))
             .flat_map(|(_, messages)| messages.first())

@@ -1,17 +1,17 @@
 use super::*;
 use crate::Verdict;
-use crate::script::{judged, kinds, number, words};
+use crate::script::{anomaly_kinds, check_script, explanations, measurement_value};
 
 #[track_caller]
 fn valid(text: &str) {
-    let check = judged(check, text);
-    assert_eq!(check.verdict, Verdict::Valid, "{text}: {}", words(&check));
+    let check = check_script(check, text);
+    assert_eq!(check.verdict, Verdict::Valid, "{text}: {}", explanations(&check));
 }
 
 #[track_caller]
 fn invalid(text: &str, kind: &str) {
-    let check = judged(check, text);
-    assert_eq!(kinds(&check), [kind], "{text}: {}", words(&check));
+    let check = check_script(check, text);
+    assert_eq!(anomaly_kinds(&check), [kind], "{text}: {}", explanations(&check));
 }
 
 /// A send of one message that gets an offset.
@@ -48,7 +48,7 @@ fn a_message_before_a_polled_one_must_be_polled_too() {
           A sent 7 and was acknowledged.
           B polled 8, which comes after 7 in the log; but nobody ever polled 7.
     "#]]
-    .assert_eq(&words(&judged(check, &lost)));
+    .assert_eq(&explanations(&check_script(check, &lost)));
     // Another consumer polled it.
     valid(&history(&[send(0, 7, 0), send(0, 8, 1), poll(1, &[(1, 8)]), poll(2, &[(0, 7)])]));
 }
@@ -57,8 +57,8 @@ fn a_message_before_a_polled_one_must_be_polled_too() {
 fn a_message_at_the_end_may_be_unseen_unless_all_was_polled() {
     let unseen = history(&[send(0, 7, 0), send(0, 8, 1), poll(1, &[(0, 7)])]);
     valid(&unseen);
-    assert_eq!(number(&judged(check, &unseen), "messages unseen"), 1.into());
-    assert_eq!(kinds(&judged(check_drained, &unseen)), ["unseen"]);
+    assert_eq!(measurement_value(&check_script(check, &unseen), "messages unseen"), 1.into());
+    assert_eq!(anomaly_kinds(&check_script(check_drained, &unseen)), ["unseen"]);
 }
 
 #[test]
@@ -101,8 +101,12 @@ fn a_consumer_neither_skips_nor_goes_back() {
     invalid(&with(&[poll(1, &[(1, 8)]), poll(1, &[(0, 7)])]), "nonmonotonic-poll");
     invalid(&with(&[poll(1, &[(1, 8)]), poll(1, &[(1, 8)])]), "nonmonotonic-poll");
     invalid(&with(&[poll(1, &[(1, 8), (0, 7)])]), "int-nonmonotonic-poll");
-    let skip = judged(check, &with(&[poll(1, &[(0, 7)]), poll(1, &[(2, 9)])]));
-    assert!(words(&skip).contains("Between them is 8, which was skipped."), "{}", words(&skip));
+    let skip = check_script(check, &with(&[poll(1, &[(0, 7)]), poll(1, &[(2, 9)])]));
+    assert!(
+        explanations(&skip).contains("Between them is 8, which was skipped."),
+        "{}",
+        explanations(&skip)
+    );
     // Another process stands elsewhere.
     valid(&with(&[poll(1, &[(0, 7)]), poll(2, &[(2, 9)])]));
 }
@@ -141,16 +145,18 @@ fn a_transaction_does_not_poll_what_it_sends() {
 fn other_operations_are_let_pass() {
     let text = history(&["0 crash ? ; 1 assign [1]".to_owned(), send(2, 7, 0), poll(1, &[(0, 7)])]);
     valid(&text);
-    assert!(judged(check, &text).summary.ends_with("left out: 1 operation of other functions"));
+    assert!(
+        check_script(check, &text).summary.ends_with("left out: 1 operation of other functions")
+    );
 }
 
 #[test]
 fn empty_polls_prove_nothing() {
     let text = history(&[send(0, 7, 0), poll(1, &[])]);
-    let empty = judged(check, &text);
+    let empty = check_script(check, &text);
     assert_eq!(empty.verdict, Verdict::Unknown);
     assert_eq!(empty.reason.as_deref(), Some("no poll returned a message"));
-    let some = judged(check, &history(&[text, send(0, 8, 1), poll(1, &[(0, 7)])]));
+    let some = check_script(check, &history(&[text, send(0, 8, 1), poll(1, &[(0, 7)])]));
     assert!(some.summary.ends_with("left out: 1 acknowledged message that nobody polled"));
 }
 
@@ -170,7 +176,7 @@ fn transactions_do_not_poll_each_other() {
     };
     invalid(&[txn(1, 2), txn(2, 1)].join(" | "), "G1c");
     invalid(&[txn(1, 2), txn(2, 1) + " ?"].join(" | "), "G1c");
-    let three = judged(check, &[txn(1, 2), txn(2, 3), txn(3, 1), txn(4, 1)].join(" | "));
+    let three = check_script(check, &[txn(1, 2), txn(2, 3), txn(3, 1), txn(4, 1)].join(" | "));
     assert_eq!(
         three.anomalies[0].explanation[..3],
         [

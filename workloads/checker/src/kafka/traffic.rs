@@ -3,7 +3,7 @@
 use history::{Operation, Outcome, Value};
 use rustc_hash::FxHashMap;
 
-use crate::findings::brief;
+use crate::findings::format_truncated;
 use crate::model::UnsuitableOperation;
 use crate::order::name;
 
@@ -67,7 +67,7 @@ impl<'a> Traffic<'a> {
             let action = traffic.action(operation).ok_or_else(|| UnsuitableOperation {
                 index: operation.invoke_index,
                 expected: r#"send, poll or txn with micro-operations such as ["send",1,7], ["send",1,[0,7]], ["poll"] or ["poll",{"1":[[0,7]]}]; or assign or subscribe with a list of keys"#,
-                got: format!("{} {}", operation.f, brief(&operation.invoked)),
+                got: format!("{} {}", operation.f, format_truncated(&operation.invoked)),
             })?;
             if let Action::Data { sent, polled } = &action {
                 traffic.note(position, operation.outcome, sent, polled);
@@ -84,12 +84,12 @@ impl<'a> Traffic<'a> {
 
     /// Formats the value of a message.
     pub(super) fn text(&self, message: Message) -> String {
-        brief(self.values[message as usize])
+        format_truncated(self.values[message as usize])
     }
 
     /// Formats the name of a key.
     pub(super) fn key_text(&self, key: u32) -> String {
-        brief(&self.keys[key as usize])
+        format_truncated(&self.keys[key as usize])
     }
 
     fn note(

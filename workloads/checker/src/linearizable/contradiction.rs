@@ -31,7 +31,7 @@ pub(super) enum Before {
 }
 
 /// Finds the simplest contradiction in `subset`; `all` are the operations on the key.
-pub(super) fn contradiction<M: Model>(
+pub(super) fn find_contradiction<M: Model>(
     model: &M,
     all: &[Entry<M::Op>],
     subset: &[Entry<M::Op>],

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use history::{EventKind, Operation, Outcome, Value};
 
-use super::contradiction::contradiction;
+use super::contradiction::find_contradiction;
 use super::meter::Meter;
 use super::narrate::{Narrator, label};
 use crate::model::{Entry, Model};
@@ -29,7 +29,7 @@ pub(super) fn counterexample<M: Model>(
     meter: &Meter<'_>,
 ) -> Option<Counterexample> {
     let steps_max = STEPS_MAX.min(BYTES_MAX / (subset.len() as u64 * 2 + 64));
-    let prefix = longest_prefix(model, subset, &mut meter.attempt(steps_max))?;
+    let prefix = longest_prefix(model, subset, &mut meter.with_step_limit(steps_max))?;
     let described: Vec<CounterexampleOperation> = subset
         .iter()
         .enumerate()
@@ -46,7 +46,8 @@ pub(super) fn counterexample<M: Model>(
     }
     let narrator = Narrator { model, entries, subset, operations: &described };
     let stuck = stuck(model, subset, &prefix, &state);
-    let mut explanation = narrator.explain(&contradiction(model, entries, subset), &steps, &stuck);
+    let mut explanation =
+        narrator.explain(&find_contradiction(model, entries, subset), &steps, &stuck);
     explanation.extend(refused_writes(operations, subset));
     Some(Counterexample {
         key: key.clone(),

@@ -89,14 +89,14 @@ impl Crashed {
     }
 
     /// Records that the next operation of its group, `op`, has taken effect.
-    pub(super) fn take(&mut self, op: u32) {
+    pub(super) fn mark_applied(&mut self, op: u32) {
         let group = &mut self.groups[self.group_of[op as usize - self.first_op] as usize];
         group.used += 1;
         self.counts[group.word] += 1 << group.shift;
     }
 
-    /// Undoes the last [`take`](Self::take) of `op`.
-    pub(super) fn untake(&mut self, op: u32) {
+    /// Undoes the last [`mark_applied`](Self::take) of `op`.
+    pub(super) fn unmark_applied(&mut self, op: u32) {
         let group = &mut self.groups[self.group_of[op as usize - self.first_op] as usize];
         group.used -= 1;
         self.counts[group.word] -= 1 << group.shift;
@@ -117,12 +117,12 @@ impl Crashed {
     }
 
     /// The counts that matter, as words.
-    pub(super) fn counts(&self) -> impl Iterator<Item = u64> {
+    pub(super) fn packed_counts(&self) -> impl Iterator<Item = u64> {
         self.counts.iter().zip(&self.live).map(|(counts, live)| counts & live)
     }
 
     /// The guard bit of each packed count, with which counts are compared by subtraction.
-    pub(super) fn guards(&self) -> &[u64] {
+    pub(super) fn guard_bits(&self) -> &[u64] {
         &self.guards
     }
 

@@ -57,7 +57,7 @@ impl DeferredWrites {
     }
 
     /// The operations of a trail, with the deferred writes at their places.
-    pub(super) fn order(&self, trail: &[u32]) -> Vec<u32> {
+    pub(super) fn insert_into_order(&self, trail: &[u32]) -> Vec<u32> {
         let deferred = trail.iter().filter(|&op| op & DEFERRED != 0).map(|op| op & !DEFERRED);
         let mut deferred: Vec<(u32, u32)> =
             deferred.map(|op| (self.place[op as usize], op)).collect();
@@ -87,13 +87,13 @@ impl<M: Model> Search<'_, M> {
     pub(super) fn take_unobserved_writes(&mut self, op: u32) {
         let mut node = self.timeline.first();
         while node != NONE && !Timeline::is_completion(node) {
-            let other = Timeline::op(node);
+            let other = Timeline::op_of(node);
             let fact = self.fact(other);
             if other != op && fact.is_blind() && self.may_observe[fact.writes as usize] == 0 {
                 self.lift(other);
                 node = self.timeline.after_lifted(node);
             } else {
-                node = self.timeline.after(node);
+                node = self.timeline.next_node(node);
             }
         }
     }
@@ -102,11 +102,11 @@ impl<M: Model> Search<'_, M> {
     pub(super) fn make_others_optional(&mut self, op: u32) {
         let mut node = self.timeline.first();
         while node != NONE && !Timeline::is_completion(node) {
-            let other = Timeline::op(node);
+            let other = Timeline::op_of(node);
             if other != op && self.fact(other).is_blind() {
                 self.deferred.make_optional(other, self.trail.len());
             }
-            node = self.timeline.after(node);
+            node = self.timeline.next_node(node);
         }
     }
 
@@ -134,7 +134,7 @@ impl<M: Model> Search<'_, M> {
         let mut node = self.timeline.first();
         let mut end = u64::MAX;
         while node != NONE {
-            let op = Timeline::op(node);
+            let op = Timeline::op_of(node);
             if !Timeline::is_completion(node) {
                 if self.fact(op).observes == value {
                     return true;
@@ -143,7 +143,7 @@ impl<M: Model> Search<'_, M> {
                 end = self.entry(op).completed;
                 break;
             }
-            node = self.timeline.after(node);
+            node = self.timeline.next_node(node);
         }
         self.crashed
             .groups()

@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use history::plural::{count, counted};
+use history::plural::{count, format_count};
 use history::{Operation, Value};
 use rustc_hash::FxHashMap;
 
@@ -14,7 +14,7 @@ use super::minimise::minimise;
 use super::search::search;
 use super::verify::verify;
 use super::weaker_guarantees::weaker_guarantees;
-use crate::findings::unanswered;
+use crate::findings::describe_unanswered;
 use crate::model::{
     Decision, Encoded, Entry, Initial, Model, ModelInfo, ObjectModel, UnsuitableOperation,
 };
@@ -72,7 +72,7 @@ pub(crate) fn check_object<M: ObjectModel>(
 ) -> Result<Check, UnsuitableOperation> {
     let initial = options.initial.clone().unwrap_or_else(M::usual_initial);
     let encode = |operations: &[&Operation]| M::encode(operations, &initial);
-    let keys = partition(operations);
+    let keys = partition_by_key(operations);
     let verdicts = judge_keys(&keys, options, budget, &encode)?;
     let invalid: Vec<&[&Operation]> = keys
         .iter()
@@ -99,7 +99,7 @@ pub(crate) fn check_encoded<M: Model>(
     budget: &dyn Budget,
     encode: Encode<'_, M>,
 ) -> Result<Check, UnsuitableOperation> {
-    let keys = partition(operations);
+    let keys = partition_by_key(operations);
     let verdicts = judge_keys(&keys, options, budget, encode)?;
     Ok(summarise(&keys, verdicts, operations))
 }
@@ -137,7 +137,7 @@ fn judge_keys<M: Model>(
 type Key<'a> = (Option<Value>, Vec<&'a Operation>);
 
 /// The operations on each key, with keys in the order of their first appearance.
-pub fn partition(operations: &[Operation]) -> Vec<(Option<Value>, Vec<&Operation>)> {
+pub fn partition_by_key(operations: &[Operation]) -> Vec<(Option<Value>, Vec<&Operation>)> {
     let mut numbers: FxHashMap<Option<&Value>, usize> = FxHashMap::default();
     let mut keys: Vec<(Option<Value>, Vec<&Operation>)> = Vec::new();
     for operation in operations {
@@ -160,7 +160,7 @@ fn judge_object<M: Model>(
     let (model, entries) = encode(operations)?;
     let mut meter = Meter::new(budget);
     // The exact shortcuts need a few words for each entry.
-    let first = meter.ask(entries.len() * (size_of::<Entry<M::Op>>() * 2 + 48));
+    let first = meter.check_budget(entries.len() * (size_of::<Entry<M::Op>>() * 2 + 48));
     let decision = match (first, options.method) {
         (Ok(()), Method::Fastest) => decide(&model, &entries, &mut meter),
         (Ok(()), Method::Search) => search(&model, &entries, &mut meter),
@@ -225,7 +225,7 @@ fn summarise(
         (it.operations.len(), last)
     });
     counterexamples.truncate(COUNTEREXAMPLES_MAX);
-    let total = counted(keys.len() as u64, "key");
+    let total = format_count(keys.len() as u64, "key");
     let (verdict, summary) = if counts.invalid > 0 {
         let invalid = count(counts.invalid as u64);
         (Verdict::Invalid, format!("{invalid} of {total} cannot be explained by any order"))
@@ -235,8 +235,11 @@ fn summarise(
             format!("{} of {total} could not be decided", count(counts.unknown as u64)),
         )
     } else {
-        let all = counted(operations.len() as u64, "operation");
-        (Verdict::Valid, format!("{all} on {total} fit in a legal order{}", unanswered(operations)))
+        let all = format_count(operations.len() as u64, "operation");
+        (
+            Verdict::Valid,
+            format!("{all} on {total} fit in a legal order{}", describe_unanswered(operations)),
+        )
     };
     Check {
         reason,

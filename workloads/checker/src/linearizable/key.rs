@@ -57,12 +57,12 @@ impl Key {
     }
 
     /// Number of words that must be equal.
-    pub(super) fn place(&self) -> usize {
+    pub(super) fn equal_word_count(&self) -> usize {
         self.place
     }
 
     /// Number of words with a bit for each obligation.
-    pub(super) fn bits(&self) -> usize {
+    pub(super) fn obligation_word_count(&self) -> usize {
         self.costs - self.place
     }
 
@@ -74,7 +74,7 @@ impl Key {
 
     /// Adds an open operation.
     pub(super) fn open(&mut self, fact: Fact, slot: usize, is_optional: bool) {
-        if self.bits() == 0 || fact.is_change() {
+        if self.obligation_word_count() == 0 || fact.is_change() {
             self.words[1 + slot / 64] |= 1 << (slot % 64);
             return;
         }

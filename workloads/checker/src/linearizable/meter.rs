@@ -55,22 +55,22 @@ impl<'a> Meter<'a> {
     }
 
     /// A meter for at most `steps` steps of the same budget.
-    pub(crate) fn attempt(&self, steps: u64) -> Meter<'a> {
+    pub(crate) fn with_step_limit(&self, steps: u64) -> Meter<'a> {
         Meter { budget: self.budget, steps: 0, allowance: steps, reached: 0 }
     }
 
     /// The latest moment up to which some order explains the history; 0 if that was not tracked.
-    pub(super) fn reached(&self) -> u64 {
+    pub(super) fn explained_until(&self) -> u64 {
         self.reached
     }
 
     /// Records that some order explains the history up to `moment`.
-    pub(super) fn reach(&mut self, moment: u64) {
+    pub(super) fn record_explained_until(&mut self, moment: u64) {
         self.reached = self.reached.max(moment);
     }
 
     /// Number of steps so far.
-    pub(super) fn spent(&self) -> u64 {
+    pub(super) fn steps_spent(&self) -> u64 {
         self.steps
     }
 
@@ -89,7 +89,7 @@ impl<'a> Meter<'a> {
     }
 
     /// Queries the budget at once, before work that is not counted in steps.
-    pub(crate) fn ask(&self, bytes: usize) -> Result<(), String> {
+    pub(crate) fn check_budget(&self, bytes: usize) -> Result<(), String> {
         self.budget.exhausted(bytes).map_or(Ok(()), Err)
     }
 }

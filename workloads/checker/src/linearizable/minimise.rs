@@ -42,7 +42,7 @@ pub(crate) fn minimise<M: Model>(
     // A known conflict makes all other operations irrelevant.
     let mut entries = known
         .filter(|known| {
-            let mut meter = meter.attempt(STEPS_PER_ATTEMPT);
+            let mut meter = meter.with_step_limit(STEPS_PER_ATTEMPT);
             decide(model, known, &mut meter) == Ok(Decision::Impossible)
         })
         .unwrap_or_else(|| entries.to_vec());
@@ -55,7 +55,7 @@ pub(crate) fn minimise<M: Model>(
         positions.into_iter().map(|position| entries[position].clone()).collect()
     };
     let mut exact = Minimiser::new(model, &entries, meter);
-    exact.allowance = STEPS_PER_ATTEMPT.max(meter.spent().saturating_mul(2));
+    exact.allowance = STEPS_PER_ATTEMPT.max(meter.steps_spent().saturating_mul(2));
     if weakened != entries && exact.impossible(&weakened) {
         let small = Minimiser::new(model, &weakened, meter).run();
         // A closed superset of an impossible closed set is impossible too.
@@ -84,11 +84,11 @@ fn impossible_part<M: Model>(
     let parts = parts.into_iter().map(|part| -> Vec<Entry<M::Op>> {
         part.into_iter().map(|position| entries[position].clone()).collect()
     });
-    let mut left = meter.spent().saturating_mul(2).saturating_add(STEPS_MAX);
+    let mut left = meter.steps_spent().saturating_mul(2).saturating_add(STEPS_MAX);
     for part in parts {
-        let mut attempt = meter.attempt(left);
+        let mut attempt = meter.with_step_limit(left);
         let decision = decide(model, &part, &mut attempt);
-        left = left.saturating_sub(attempt.spent()).max(1);
+        left = left.saturating_sub(attempt.steps_spent()).max(1);
         if decision == Ok(Decision::Impossible) {
             return Some(part);
         }
@@ -122,7 +122,7 @@ impl<'a, 'b, M: Model> Minimiser<'a, 'b, M> {
             stamp: 0,
             attempts: 0,
             allowance: STEPS_PER_ATTEMPT,
-            left: meter.spent().saturating_mul(2).saturating_add(STEPS_MAX),
+            left: meter.steps_spent().saturating_mul(2).saturating_add(STEPS_MAX),
             meter,
         }
     }
@@ -136,12 +136,12 @@ impl<'a, 'b, M: Model> Minimiser<'a, 'b, M> {
         };
         // The moment at which the search got stuck is the best start, and known without a further
         // search.
-        let stuck = before(self, self.meter.reached());
+        let stuck = before(self, self.meter.explained_until());
         if let Some(window) = self.window(&stuck) {
             return self.shrink(window);
         }
         // A prefix is about as hard as the whole history, but only few are tried.
-        self.allowance = STEPS_PER_ATTEMPT.max(self.meter.spent().saturating_mul(2));
+        self.allowance = STEPS_PER_ATTEMPT.max(self.meter.steps_spent().saturating_mul(2));
         let cut = self.cut();
         let early = before(self, cut);
         let start = self.window(&early).unwrap_or_else(|| {
@@ -247,12 +247,12 @@ impl<'a, 'b, M: Model> Minimiser<'a, 'b, M> {
 
     fn impossible(&mut self, entries: &[Entry<M::Op>]) -> bool {
         self.attempts += 1;
-        if self.attempts > ATTEMPTS_MAX || self.left == 0 || self.meter.ask(0).is_err() {
+        if self.attempts > ATTEMPTS_MAX || self.left == 0 || self.meter.check_budget(0).is_err() {
             return false;
         }
-        let mut meter = self.meter.attempt(self.allowance.min(self.left));
+        let mut meter = self.meter.with_step_limit(self.allowance.min(self.left));
         let decision = decide(self.model, entries, &mut meter);
-        self.left -= meter.spent().min(self.left);
+        self.left -= meter.steps_spent().min(self.left);
         decision == Ok(Decision::Impossible)
     }
 

@@ -35,7 +35,7 @@ pub(crate) mod stateright_register;
 mod tests;
 
 pub(crate) use judge::check_object;
-pub use judge::{LinearizableOptions, check, partition};
+pub use judge::{LinearizableOptions, check, partition_by_key};
 pub use meter::{StepBudget, Unlimited};
 pub use verify::{WitnessError, verify};
 

@@ -1,7 +1,7 @@
 //! Explains contradictions in plain English, for readers who know the object but not this code.
 
 use history::moments;
-use history::plural::counted;
+use history::plural::format_count;
 use rustc_hash::FxHashSet;
 
 use super::contradiction::{Before, Contradiction};
@@ -210,7 +210,7 @@ impl<M: Model> Narrator<'_, M> {
                 Later::Old(times) => format!(
                     "{again}, and {} found {old} after {name} did: what had been acknowledged was \
                     lost, or all these reads were stale.",
-                    counted(times, "more operation")
+                    format_count(times, "more operation")
                 ),
                 Later::Nothing if by_write && self.is_observed(newer) => format!(
                     "{again}, so {name}'s read was stale: it had to return {new} or a later value."
@@ -414,7 +414,7 @@ impl<M: Model> Narrator<'_, M> {
     /// Formats a time in seconds, with as many digits as distinguish the times of the
     /// counterexample.
     fn time(&self, time: u64) -> String {
-        moments::text(time, moments::digits(self.times()))
+        moments::text(time, moments::decimals_needed(self.times()))
     }
 
     /// Whether the history has times.

@@ -63,9 +63,9 @@ pub(super) fn search<M: Model>(
 ) -> Result<Decision, String> {
     let mut search = Search::new(model, entries);
     let found = search.run(meter)?;
-    meter.reach(search.reached);
+    meter.record_explained_until(search.reached);
     Ok(if found {
-        let order = search.deferred.order(&search.trail);
+        let order = search.deferred.insert_into_order(&search.trail);
         Decision::Order(order.into_iter().map(|op| search.entry(op).id).collect())
     } else {
         Decision::Impossible
@@ -146,8 +146,10 @@ impl<'a, M: Model> Search<'a, M> {
             acknowledged,
         );
         let timeline = Timeline::new(&entries[..acknowledged]);
-        let key = Key::new(&facts[..acknowledged], timeline.slots(), crashed.guards().len());
-        let visited = Visited::new(key.place(), key.bits(), crashed.guards());
+        let key =
+            Key::new(&facts[..acknowledged], timeline.slot_count(), crashed.guard_bits().len());
+        let visited =
+            Visited::new(key.equal_word_count(), key.obligation_word_count(), crashed.guard_bits());
 
         let values = model.values();
         let mut search = Self {
@@ -197,7 +199,7 @@ impl<'a, M: Model> Search<'a, M> {
 
     /// Whether there is an order. If so, it is the trail.
     fn run(&mut self, meter: &mut Meter<'_>) -> Result<bool, String> {
-        meter.ask(self.bytes())?;
+        meter.check_budget(self.bytes())?;
         let held = self.model.held(&self.model.initial());
         // A required value that no operation writes, and that is not the initial one, makes a
         // search unnecessary.
@@ -294,7 +296,7 @@ impl<'a, M: Model> Search<'a, M> {
         self.open.clear();
         let mut node = self.timeline.first();
         while node != NONE {
-            let op = Timeline::op(node);
+            let op = Timeline::op_of(node);
             if Timeline::is_completion(node) {
                 return Some(op);
             }
@@ -309,7 +311,7 @@ impl<'a, M: Model> Search<'a, M> {
                     self.written[fact.writes as usize] = self.stamp;
                 }
                 self.open.push(op);
-                node = self.timeline.after(node);
+                node = self.timeline.next_node(node);
             }
         }
         None
@@ -322,9 +324,9 @@ impl<'a, M: Model> Search<'a, M> {
             None if self.model.unobservable().as_ref() == Some(state) => NONE,
             None => return false,
         };
-        let mut node = Timeline::completion(frontier);
+        let mut node = Timeline::completion_node(frontier);
         while node != NONE && Timeline::is_completion(node) {
-            let observer = Timeline::op(node);
+            let observer = Timeline::op_of(node);
             let wanted = self.fact(observer).observes;
             let deadline = self.entry(observer).completed;
             if wanted != NONE
@@ -337,7 +339,7 @@ impl<'a, M: Model> Search<'a, M> {
             {
                 return true;
             }
-            node = self.timeline.after(node);
+            node = self.timeline.next_node(node);
         }
         false
     }
@@ -357,7 +359,7 @@ impl<'a, M: Model> Search<'a, M> {
             let slot = self.timeline.slot(op) as usize;
             self.key.open(self.facts[op as usize], slot, self.deferred.is_optional(op));
         }
-        self.visited.insert(self.key.end(self.crashed.counts()))
+        self.visited.insert(self.key.end(self.crashed.packed_counts()))
     }
 
     /// Lets `op` take effect, now or at its recorded earlier place. None if that is a dead end.
@@ -393,7 +395,7 @@ impl<'a, M: Model> Search<'a, M> {
         if (op as usize) < self.acknowledged {
             self.timeline.lift(op);
         } else {
-            self.crashed.take(op);
+            self.crashed.mark_applied(op);
         }
     }
 
@@ -406,7 +408,7 @@ impl<'a, M: Model> Search<'a, M> {
             if (op as usize) < self.acknowledged {
                 self.timeline.unlift(op);
             } else {
-                self.crashed.untake(op);
+                self.crashed.unmark_applied(op);
             }
         }
     }

@@ -51,7 +51,7 @@ impl Timeline {
     }
 
     /// Number of slots.
-    pub(super) fn slots(&self) -> usize {
+    pub(super) fn slot_count(&self) -> usize {
         self.slots
     }
 
@@ -67,7 +67,7 @@ impl Timeline {
 
     /// The node after `node`, or [`NONE`]. Directly after `node` was lifted, this is still its
     /// former successor, unless that was lifted with it.
-    pub(super) fn after(&self, node: u32) -> u32 {
+    pub(super) fn next_node(&self, node: u32) -> u32 {
         self.next[node as usize]
     }
 
@@ -77,7 +77,7 @@ impl Timeline {
     }
 
     /// The operation of a node.
-    pub(super) fn op(node: u32) -> u32 {
+    pub(super) fn op_of(node: u32) -> u32 {
         (node - 1) / 2
     }
 
@@ -87,7 +87,7 @@ impl Timeline {
     }
 
     /// The completion of an operation.
-    pub(super) fn completion(op: u32) -> u32 {
+    pub(super) fn completion_node(op: u32) -> u32 {
         2 * op + 2
     }
 

@@ -33,17 +33,21 @@ pub(super) fn weaker_guarantees<M: ObjectModel>(
     for operations in invalid {
         let (model, entries) = M::encode(operations, initial)?;
         is_sequential = is_sequential
-            && meter.ask(0).is_ok()
+            && meter.check_budget(0).is_ok()
             && matches!(
-                sequential(&model, operations, &entries, &mut meter.attempt(STEPS_MAX)),
+                sequential(&model, operations, &entries, &mut meter.with_step_limit(STEPS_MAX)),
                 Ok(Decision::Order(_))
             );
-        worst = worst.filter(|_| meter.ask(0).is_ok()).and_then(|worst: u64| {
-            match staleness(&model, operations, &entries, &mut meter.attempt(STEPS_MAX)) {
+        worst =
+            worst.filter(|_| meter.check_budget(0).is_ok()).and_then(|worst: u64| match staleness(
+                &model,
+                operations,
+                &entries,
+                &mut meter.with_step_limit(STEPS_MAX),
+            ) {
                 Ok(Staleness::AtMost(time)) => Some(worst.max(time)),
                 Ok(Staleness::Unbounded) | Err(_) => None,
-            }
-        });
+            });
     }
     let mut clauses = Vec::new();
     if is_sequential {

@@ -2,8 +2,10 @@
 
 use history::{Operation, Outcome};
 
-use super::{Encoded, Entry, Initial, Model, OPEN, ObjectModel, UnsuitableOperation, completion};
-use crate::model::nearby::nearby;
+use super::{
+    Encoded, Entry, Initial, Model, OPEN, ObjectModel, UnsuitableOperation, completion_time,
+};
+use crate::model::nearby::enumerate_prefetched;
 
 /// A counter.
 #[derive(Debug, Clone)]
@@ -45,8 +47,8 @@ impl ObjectModel for Counter {
             Initial::Any => CounterState::Added(0),
         };
         let mut entries = Vec::with_capacity(operations.len());
-        for (id, operation) in nearby(operations) {
-            let completed = completion(operation);
+        for (id, operation) in enumerate_prefetched(operations) {
+            let completed = completion_time(operation);
             let number = match operation.f.as_str() {
                 "add" => &operation.invoked,
                 "read" => &operation.result,
@@ -61,7 +63,7 @@ impl ObjectModel for Counter {
             }
             let Some(number) = number.as_i64() else {
                 let expected = "an integer as the value of add, and as what read returned";
-                return Err(UnsuitableOperation::value(operation, expected, number));
+                return Err(UnsuitableOperation::bad_value(operation, expected, number));
             };
             let op = if is_read { CounterOp::Read(number) } else { CounterOp::Add(number) };
             if op != CounterOp::Add(0) || completed != OPEN {

@@ -3,7 +3,7 @@
 use history::{Operation, Outcome};
 
 use super::UnsuitableOperation;
-use crate::model::nearby::nearby;
+use crate::model::nearby::enumerate_prefetched;
 
 /// The completion of an entry that never certainly completed.
 pub const OPEN: u64 = u64::MAX;
@@ -32,7 +32,7 @@ impl<O> Entry<O> {
 }
 
 /// The moment at which an operation was over; [`OPEN`] if its outcome is unknown.
-pub fn completion(operation: &Operation) -> u64 {
+pub fn completion_time(operation: &Operation) -> u64 {
     match operation.outcome {
         Outcome::Ok => operation.complete_index.map_or(OPEN, |index| 2 * index + 1),
         Outcome::Fail | Outcome::Info => OPEN,
@@ -45,9 +45,9 @@ pub(super) fn entries<O>(
     mut read: impl FnMut(&Operation) -> Result<Option<O>, UnsuitableOperation>,
 ) -> Result<Vec<Entry<O>>, UnsuitableOperation> {
     let mut entries = Vec::with_capacity(operations.len());
-    for (id, operation) in nearby(operations) {
+    for (id, operation) in enumerate_prefetched(operations) {
         let Some(op) = read(operation)? else { continue };
-        let (invoked, completed) = (2 * operation.invoke_index, completion(operation));
+        let (invoked, completed) = (2 * operation.invoke_index, completion_time(operation));
         entries.push(Entry { id, op, invoked, completed });
     }
     entries.sort_by_cached_key(|entry| entry.invoked);

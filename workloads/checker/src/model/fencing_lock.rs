@@ -5,8 +5,8 @@
 
 use history::{Operation, Outcome, Value};
 
-use super::{Encoded, Entry, Initial, Model, ObjectModel, UnsuitableOperation, completion};
-use crate::model::nearby::nearby;
+use super::{Encoded, Entry, Initial, Model, ObjectModel, UnsuitableOperation, completion_time};
+use crate::model::nearby::enumerate_prefetched;
 
 /// A lock with tokens, which are integers.
 #[derive(Debug, Clone)]
@@ -47,10 +47,12 @@ impl ObjectModel for FencingLock {
         let token_of = |operation: &Operation, value: &Value| match value {
             Value::Null => Ok(None),
             Value::Int(token) => Ok(Some(*token)),
-            other => Err(UnsuitableOperation::value(operation, "an integer as the token", other)),
+            other => {
+                Err(UnsuitableOperation::bad_value(operation, "an integer as the token", other))
+            }
         };
         let mut entries = Vec::with_capacity(operations.len());
-        for (id, operation) in nearby(operations) {
+        for (id, operation) in enumerate_prefetched(operations) {
             let op = match operation.f.as_str() {
                 "acquire" if operation.outcome == Outcome::Ok => {
                     FencingLockOp::Acquire(token_of(operation, &operation.result)?)
@@ -64,7 +66,7 @@ impl ObjectModel for FencingLock {
             };
             if operation.outcome != Outcome::Fail {
                 let invoked = 2 * operation.invoke_index;
-                entries.push(Entry { id, op, invoked, completed: completion(operation) });
+                entries.push(Entry { id, op, invoked, completed: completion_time(operation) });
             }
         }
         let initial = FencingLockState { held: false, token, exact: true };

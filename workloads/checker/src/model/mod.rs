@@ -34,7 +34,7 @@ pub use collection::{
 };
 pub(crate) use collection::{is_insertion, is_peek};
 pub use counter::{Counter, CounterOp, CounterState};
-pub use entry::{Entry, OPEN, completion};
+pub use entry::{Entry, OPEN, completion_time};
 pub use fencing_lock::{FencingLock, FencingLockOp, FencingLockState};
 pub use initial::{Initial, InitialError};
 pub use kv_append::{KvAppend, KvAppendOp, KvAppendState};

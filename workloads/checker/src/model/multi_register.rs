@@ -3,9 +3,10 @@
 use history::{Operation, Outcome, Value};
 
 use super::{
-    Encoded, Entry, Initial, Model, Numbers, OPEN, ObjectModel, UnsuitableOperation, completion,
+    Encoded, Entry, Initial, Model, Numbers, OPEN, ObjectModel, UnsuitableOperation,
+    completion_time,
 };
-use crate::model::nearby::nearby;
+use crate::model::nearby::enumerate_prefetched;
 
 /// The value of a register with an unknown initial value.
 const UNKNOWN: u32 = u32::MAX;
@@ -36,7 +37,7 @@ impl MultiRegister {
         // The reads of a crashed transaction have unknown results.
         let is_known = operation.outcome == Outcome::Ok;
         let value = if is_known { &operation.result } else { &operation.invoked };
-        let unsuitable = || UnsuitableOperation::value(operation, expected, value);
+        let unsuitable = || UnsuitableOperation::bad_value(operation, expected, value);
         if operation.f != "txn" {
             return Err(UnsuitableOperation::function(operation, expected));
         }
@@ -69,9 +70,9 @@ impl ObjectModel for MultiRegister {
             initial: Vec::new(),
         };
         let mut entries = Vec::with_capacity(operations.len());
-        for (id, operation) in nearby(operations) {
+        for (id, operation) in enumerate_prefetched(operations) {
             let op = model.micro_ops(operation)?;
-            let completed = completion(operation);
+            let completed = completion_time(operation);
             let is_moot = operation.outcome == Outcome::Fail
                 || completed == OPEN && op.iter().all(|micro_op| !micro_op.is_write);
             if !is_moot {

@@ -2,8 +2,8 @@
 
 use history::{Operation, Outcome, Value};
 
-use super::{Encoded, Entry, Initial, Model, ObjectModel, UnsuitableOperation, completion};
-use crate::model::nearby::nearby;
+use super::{Encoded, Entry, Initial, Model, ObjectModel, UnsuitableOperation, completion_time};
+use crate::model::nearby::enumerate_prefetched;
 
 /// A lock that is free or held.
 #[derive(Debug, Clone)]
@@ -44,7 +44,7 @@ impl ObjectModel for Mutex {
             Initial::Value(_) => MutexState::Free,
         };
         let mut entries = Vec::with_capacity(operations.len());
-        for (id, operation) in nearby(operations) {
+        for (id, operation) in enumerate_prefetched(operations) {
             let op = match operation.f.as_str() {
                 "acquire" => MutexOp::Acquire,
                 "release" => MutexOp::Release,
@@ -55,7 +55,7 @@ impl ObjectModel for Mutex {
             };
             if operation.outcome != Outcome::Fail {
                 let invoked = 2 * operation.invoke_index;
-                entries.push(Entry { id, op, invoked, completed: completion(operation) });
+                entries.push(Entry { id, op, invoked, completed: completion_time(operation) });
             }
         }
         Ok((Mutex { initial }, entries))

@@ -9,7 +9,7 @@ const TOGETHER: usize = 64;
 ///
 /// In a history with many keys, the operations of one key are far apart in memory. Independent
 /// loads overlap, unlike those of the work that follows.
-pub(super) fn nearby<'a>(
+pub(super) fn enumerate_prefetched<'a>(
     operations: &'a [&'a Operation],
 ) -> impl Iterator<Item = (usize, &'a Operation)> {
     operations.chunks(TOGETHER).enumerate().flat_map(|(number, together)| {
@@ -43,8 +43,8 @@ mod tests {
         let text: String = (0..3 * TOGETHER as u64 / 2).map(|it| format!("p0 w{it} ; ")).collect();
         let history = operations(&notation::parse(&text).unwrap()).unwrap();
         let all: Vec<&Operation> = history.iter().collect();
-        let seen: Vec<(usize, &Operation)> = nearby(&all).collect();
+        let seen: Vec<(usize, &Operation)> = enumerate_prefetched(&all).collect();
         assert_eq!(seen, all.iter().copied().enumerate().collect::<Vec<_>>());
-        assert_eq!(nearby(&[]).count(), 0);
+        assert_eq!(enumerate_prefetched(&[]).count(), 0);
     }
 }

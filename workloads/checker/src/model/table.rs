@@ -107,7 +107,7 @@ impl UnsuitableOperation {
     }
 
     /// The error for a value that the model cannot parse.
-    pub fn value(operation: &Operation, expected: &'static str, value: &Value) -> Self {
+    pub fn bad_value(operation: &Operation, expected: &'static str, value: &Value) -> Self {
         Self { index: operation.invoke_index, expected, got: value.to_string() }
     }
 }

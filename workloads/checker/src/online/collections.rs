@@ -16,7 +16,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use super::Violation;
 use crate::linearizable::StepBudget;
 use crate::model::{is_insertion, is_peek};
-use crate::order::acknowledged;
+use crate::order::acknowledged_at;
 use crate::{Check, CheckOptions, CheckerInfo, Verdict};
 
 /// The models that are checked online as collections.
@@ -90,11 +90,11 @@ impl Collections {
         if operation.outcome != Outcome::Fail {
             self.kept.push(operation);
         }
-        if self.kept.len() >= self.due { self.probe() } else { Vec::new() }
+        if self.kept.len() >= self.due { self.check_now() } else { Vec::new() }
     }
 
     /// Judges the operations that still matter. Returns the violations.
-    pub(super) fn probe(&mut self) -> Vec<Violation> {
+    pub(super) fn check_now(&mut self) -> Vec<Violation> {
         if !std::mem::take(&mut self.is_new) || self.obstacle.is_some() {
             return Vec::new();
         }
@@ -139,12 +139,12 @@ impl Collections {
     }
 
     /// Number of stored operations.
-    pub(super) fn held(&self) -> usize {
+    pub(super) fn stored_count(&self) -> usize {
         self.kept.len() + self.open.len()
     }
 
     /// The reasons why something is not decided.
-    pub(super) fn obstacles(&self) -> Vec<String> {
+    pub(super) fn undecided_reasons(&self) -> Vec<String> {
         let doubt = self.doubt.map(|why| format!("elements that are gone were forgotten, {why}"));
         self.obstacle.iter().cloned().chain(doubt).collect()
     }
@@ -219,7 +219,7 @@ impl Collections {
         let mut spans: Vec<(u64, u64, bool)> = marked()
             .chain(self.open.values().map(|open| (open, &true)))
             .map(|(operation, &is_kept)| {
-                let end = acknowledged(operation).unwrap_or(u64::MAX);
+                let end = acknowledged_at(operation).unwrap_or(u64::MAX);
                 (operation.invoke_index, end, is_kept)
             })
             .collect();

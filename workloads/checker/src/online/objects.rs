@@ -76,7 +76,7 @@ struct Work<'t> {
 
 impl Budget for Work<'_> {
     fn exhausted(&self, _bytes: usize) -> Option<String> {
-        (self.table.work() > self.limit).then(|| "work limit".to_owned())
+        (self.table.work_done() > self.limit).then(|| "work limit".to_owned())
     }
 }
 
@@ -95,7 +95,7 @@ impl Objects {
     }
 
     /// Objects of a known model.
-    pub(super) fn known(known: Known, initial: Option<&Initial>) -> Self {
+    pub(super) fn for_known_model(known: Known, initial: Option<&Initial>) -> Self {
         let transitions: Arc<dyn Transitions> = Arc::new(known);
         Self { is_known: true, ..Self::new(&transitions, known.start(initial)) }
     }
@@ -136,10 +136,10 @@ impl Objects {
             self.is_known && operation.outcome == Outcome::Info && Known::is_query(&operation.f);
         object.complete(operation, if is_moot { Outcome::Fail } else { operation.outcome });
         self.credit = WORK_MAX.min(self.credit + WORK_PER_OPERATION);
-        let before = self.table.work();
+        let before = self.table.work_done();
         let limit = if self.is_known { before + self.credit } else { u64::MAX };
         let violation = object.advance(&self.table, limit);
-        self.credit = self.credit.saturating_sub(self.table.work() - before);
+        self.credit = self.credit.saturating_sub(self.table.work_done() - before);
         let violation = violation.map(|violation| Violation { key, ..violation });
         if self.table.len() > self.table_max {
             self.forget_transitions();
@@ -150,7 +150,7 @@ impl Objects {
 
     /// Judges all events so far, although operations are open. Returns the violations that this
     /// proves.
-    pub(super) fn probe(&mut self) -> Vec<Violation> {
+    pub(super) fn check_now(&mut self) -> Vec<Violation> {
         let mut found = Vec::new();
         for (key, object) in &mut self.keys {
             if object.end.is_none() && std::mem::take(&mut object.is_new) {
@@ -175,19 +175,19 @@ impl Objects {
                     outcome.get_or_insert(Outcome::Info);
                 }
             }
-            let violation = object.advance(&self.table, self.table.work() + WORK_MAX);
+            let violation = object.advance(&self.table, self.table.work_done() + WORK_MAX);
             found.extend(violation.map(|violation| Violation { key: key.clone(), ..violation }));
         }
         found
     }
 
     /// Number of stored events, states and transitions.
-    pub(super) fn held(&self) -> usize {
+    pub(super) fn stored_count(&self) -> usize {
         self.table.len() + self.keys.values().map(|it| it.waiting.len()).sum::<usize>()
     }
 
     /// The reasons why objects are not judged to the end, other than violations.
-    pub(super) fn obstacles(&self) -> Vec<String> {
+    pub(super) fn undecided_reasons(&self) -> Vec<String> {
         let failure = self.table.failure();
         let keys = self.has_too_many_keys.then(|| format!("there are more than {KEYS_MAX} keys"));
         self.keys
@@ -200,12 +200,12 @@ impl Objects {
 
     /// Keeps only the states that are possible now.
     fn forget_transitions(&mut self) {
-        let table = Arc::new(self.table.empty());
+        let table = Arc::new(self.table.empty_copy());
         for object in self.keys.values_mut() {
-            object.frontier.change(
-                |model| model.with(&table),
-                |state| table.state(self.table.values(*state)),
-                |call| table.call(self.table.call_of(*call)),
+            object.frontier.map_states_and_ops(
+                |model| model.with_table(&table),
+                |state| table.intern_state(self.table.values(*state)),
+                |call| table.intern_call(self.table.call_of(*call)),
             );
         }
         self.table = table;
@@ -250,7 +250,7 @@ impl Object {
             return None;
         }
         let mut frontier = self.frontier.clone();
-        let limit = table.work() + WORK_MAX;
+        let limit = table.work_done() + WORK_MAX;
         for waiting in &self.waiting {
             match judge(&mut frontier, table, waiting, limit) {
                 Ok(None) => {}
@@ -280,11 +280,11 @@ fn judge(
 ) -> Result<Option<Violation>, String> {
     match &event.what {
         What::Begin(_, Some(Outcome::Fail)) => {}
-        What::Begin(call, _) => frontier.invoke(event.operation, table.call(call.clone())),
+        What::Begin(call, _) => frontier.invoke(event.operation, table.intern_call(call.clone())),
         What::End => {
             let budget = Work { table, limit };
-            let mut meter = Meter::new(&budget).attempt(STEPS_MAX);
-            meter.ask(0)?;
+            let mut meter = Meter::new(&budget).with_step_limit(STEPS_MAX);
+            meter.check_budget(0)?;
             if !frontier.complete(event.operation, &mut meter)? && table.failure().is_none() {
                 let explanation = vec![
                     format!("{} was acknowledged.", frontier.describe_op(event.operation)),

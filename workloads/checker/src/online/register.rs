@@ -18,7 +18,7 @@ use history::{Operation, Outcome, Value};
 use super::Violation;
 use crate::linearizable::{Meter, check_encoded, decide, verify};
 use crate::model::{Decision, Initial, ObjectModel, Register};
-use crate::order::acknowledged;
+use crate::order::acknowledged_at;
 use crate::{Budget, CheckOptions};
 
 /// Minimum number of new operations after which a register is checked without a `probe`.
@@ -59,7 +59,7 @@ pub(super) struct Results {
 }
 
 impl Results {
-    pub(super) fn doubt(&mut self, key: Option<&Value>, why: &str) {
+    pub(super) fn record_undecided(&mut self, key: Option<&Value>, why: &str) {
         self.doubt.get_or_insert_with(|| match key {
             Some(key) => format!("key {key}: {why}"),
             None => why.to_owned(),
@@ -133,7 +133,7 @@ impl Record {
     }
 
     /// Number of stored operations.
-    pub(super) fn held(&self) -> usize {
+    pub(super) fn stored_count(&self) -> usize {
         self.placed.len() + self.pending.len() + self.open.len()
     }
 
@@ -151,7 +151,7 @@ impl Record {
             if operation.outcome == Outcome::Fail {
                 let why = "an operation failed long after the streaming check had assumed that it took \
                      effect";
-                results.doubt(self.key.as_ref(), why);
+                results.record_undecided(self.key.as_ref(), why);
             }
             return false;
         };
@@ -166,7 +166,7 @@ impl Record {
     }
 
     /// Checks the register if it has new operations, and the search is not known to be long.
-    pub(super) fn probe(&mut self, effort: Effort<'_>, results: &mut Results) {
+    pub(super) fn check_if_cheap(&mut self, effort: Effort<'_>, results: &mut Results) {
         if self.is_new && (!self.is_hard || effort.is_last) {
             self.judge(effort, results);
         }
@@ -181,7 +181,7 @@ impl Record {
         if let Err(spent) = judged
             && effort.is_last
         {
-            results.doubt(self.key.as_ref(), &format!("not decided: {spent}"));
+            results.record_undecided(self.key.as_ref(), &format!("not decided: {spent}"));
         }
     }
 
@@ -217,7 +217,7 @@ impl Record {
             };
             if !self.is_exact {
                 let why = "checking the latest operations needs older ones, which are no longer in memory";
-                results.doubt(self.key.as_ref(), why);
+                results.record_undecided(self.key.as_ref(), why);
             }
             self.pending.append(&mut self.placed);
             self.tail = self.start.clone();
@@ -230,7 +230,7 @@ impl Record {
     /// With many changes of unknown outcome, this is much easier to show than for the record.
     fn impossible_part(&self, effort: Effort<'_>) -> Option<(Start, End)> {
         let end = first_impossible(|| self.tail_operations(), &self.tail, effort)?;
-        let is_over = |kept: &&Operation| acknowledged(kept).is_some_and(|index| index <= end.0);
+        let is_over = |kept: &&Operation| acknowledged_at(kept).is_some_and(|index| index <= end.0);
         let mut began: Vec<u64> =
             self.operations().filter(is_over).map(|kept| kept.invoke_index).collect();
         began.sort_unstable();
@@ -248,7 +248,7 @@ impl Record {
         if self.has_lost_changes {
             let why = "only operations of unknown outcome that are no longer in memory could \
                        explain the latest ones";
-            results.doubt(self.key.as_ref(), why);
+            results.record_undecided(self.key.as_ref(), why);
         } else {
             let explanation = explanation(&between(self.operations(), start, index), start, budget);
             results.violations.push(Violation { key: self.key.clone(), index, time, explanation });
@@ -314,8 +314,13 @@ impl Record {
 
     /// Judges all operations, and fixes their order but for `effort.lag`, even if some are open. If
     /// the search is too long, the register is undecided, and is judged anew from the event `now`.
-    pub(super) fn settle(&mut self, effort: Effort<'_>, now: u64, results: &mut Results) {
-        self.probe(Effort { is_last: true, ..effort }, results);
+    pub(super) fn judge_and_fix_order(
+        &mut self,
+        effort: Effort<'_>,
+        now: u64,
+        results: &mut Results,
+    ) {
+        self.check_if_cheap(Effort { is_last: true, ..effort }, results);
         if self.is_hard {
             self.restart(now);
             (self.is_hard, self.is_new) = (false, false);
@@ -327,8 +332,9 @@ impl Record {
     }
 
     /// Forgets the fixed order, but for its last operation and the changes of unknown outcome.
-    pub(super) fn shorten(&mut self) {
-        let began = |operation: &Operation| acknowledged(operation).map(|_| operation.invoke_index);
+    pub(super) fn forget_fixed_order(&mut self) {
+        let began =
+            |operation: &Operation| acknowledged_at(operation).map(|_| operation.invoke_index);
         let Some(last) = self.placed.iter().filter_map(began).max() else { return };
         if last > self.start.event {
             self.cut(last);
@@ -342,7 +348,7 @@ impl Record {
 
     /// Forgets the changes of unknown outcome, but for the last `kept` that had no effect yet.
     pub(super) fn forget_late_changes(&mut self, kept: usize) {
-        let held = self.held();
+        let held = self.stored_count();
         self.placed.retain(|operation| operation.outcome == Outcome::Ok);
         let late = self.pending.iter().filter(|operation| operation.outcome == Outcome::Info);
         let mut surplus = late.count().saturating_sub(kept);
@@ -351,14 +357,14 @@ impl Record {
             surplus -= usize::from(is_forgotten);
             !is_forgotten
         });
-        if self.held() < held {
+        if self.stored_count() < held {
             (self.has_lost_changes, self.is_exact, self.is_new) = (true, false, true);
         }
     }
 
     /// The state to keep if all operations are forgotten. `None` while one may still take effect, or is outside of the
     /// fixed order.
-    pub(super) fn rest(&self) -> Option<Rest> {
+    pub(super) fn state_at_rest(&self) -> Option<Rest> {
         let counts =
             |kept: &Operation| kept.outcome == Outcome::Ok && kept.invoke_index >= self.tail.event;
         if !self.open.is_empty() || self.has_late_changes() || self.pending.iter().any(counts) {
@@ -385,7 +391,7 @@ fn is_change(operation: &Operation) -> bool {
 
 /// Whether an operation may take effect at this event or later.
 fn outlasts(operation: &Operation, event: u64) -> bool {
-    acknowledged(operation).is_none_or(|end| end >= event)
+    acknowledged_at(operation).is_none_or(|end| end >= event)
 }
 
 /// The first completion up to which operations are known to have no order, or else the last one.
@@ -395,7 +401,7 @@ fn first_impossible<'o, I: Iterator<Item = &'o Operation>>(
     effort: Effort<'_>,
 ) -> Option<End> {
     let mut ends: Vec<End> = operations()
-        .filter_map(|operation| acknowledged(operation).zip(operation.complete_time))
+        .filter_map(|operation| acknowledged_at(operation).zip(operation.complete_time))
         .collect();
     ends.sort_unstable();
     let is_possible =
@@ -456,7 +462,7 @@ fn order<'o>(
     let (model, entries) =
         Register::encode(&operations, &start.value).map_err(|error| error.to_string())?;
     let steps = if effort.is_last { u64::MAX } else { STEPS_MAX };
-    match decide(&model, &entries, &mut Meter::new(effort.budget).attempt(steps))? {
+    match decide(&model, &entries, &mut Meter::new(effort.budget).with_step_limit(steps))? {
         Decision::Impossible => Ok(None),
         Decision::Order(order) => {
             verify(&model, &entries, &order).map_err(|error| format!("{error} (a bug)"))?;

@@ -69,7 +69,7 @@ impl Registers {
                 if !self.has_forgotten {
                     return Rest::initial(self.initial.clone());
                 }
-                self.results.doubt(
+                self.results.record_undecided(
                     None,
                     "there are too many keys for the streaming check to remember their values",
                 );
@@ -89,7 +89,8 @@ impl Registers {
         let lag = self.lag();
         // The record of an operation that was open for very long may be gone.
         let Some(record) = self.records.get_mut(&operation.key) else {
-            self.results.doubt(operation.key.as_ref(), "an operation was open for too long");
+            self.results
+                .record_undecided(operation.key.as_ref(), "an operation was open for too long");
             return Vec::new();
         };
         let effort = Effort { budget: &StepBudget::new(QUESTIONS_MAX), is_last: false, lag };
@@ -100,12 +101,12 @@ impl Registers {
     }
 
     /// Checks the registers that have new operations. `last` is the budget at the end of the stream.
-    pub(super) fn probe(&mut self, last: Option<&dyn Budget>) -> Vec<Violation> {
+    pub(super) fn check_now(&mut self, last: Option<&dyn Budget>) -> Vec<Violation> {
         let lag = self.lag();
         for record in self.records.values_mut() {
             let steps = StepBudget::new(QUESTIONS_MAX);
             let effort = Effort { budget: last.unwrap_or(&steps), is_last: last.is_some(), lag };
-            record.probe(effort, &mut self.results);
+            record.check_if_cheap(effort, &mut self.results);
         }
         let mut violations = std::mem::take(&mut self.results.violations);
         violations.sort_by_cached_key(|violation| violation.index);
@@ -113,12 +114,12 @@ impl Registers {
     }
 
     /// Number of stored operations.
-    pub(super) fn held(&self) -> usize {
-        self.records.values().map(Record::held).sum()
+    pub(super) fn stored_count(&self) -> usize {
+        self.records.values().map(Record::stored_count).sum()
     }
 
     /// The reasons why something is not decided.
-    pub(super) fn obstacles(&self) -> Vec<String> {
+    pub(super) fn undecided_reasons(&self) -> Vec<String> {
         self.obstacle.iter().chain(&self.results.doubt).cloned().collect()
     }
 
@@ -135,7 +136,7 @@ impl Registers {
 
     /// The used capacity. A key without operations counts as one operation.
     fn used(&self) -> usize {
-        self.records.values().map(|record| record.held().max(1)).sum()
+        self.records.values().map(|record| record.stored_count().max(1)).sum()
     }
 
     fn forget(&mut self, now: u64) {
@@ -145,13 +146,13 @@ impl Registers {
         records.sort_by_cached_key(|(_, record)| record.latest);
         let settle = |record: &mut Record, lag, results: &mut Results| {
             let budget = &StepBudget::new(QUESTIONS_MAX);
-            record.settle(Effort { budget, is_last: false, lag }, now, results);
+            record.judge_and_fix_order(Effort { budget, is_last: false, lag }, now, results);
         };
         let mut used = 0;
         for (_, record) in &mut records {
             settle(record, lag, &mut self.results);
-            record.shorten();
-            used += record.held().max(1);
+            record.forget_fixed_order();
+            used += record.stored_count().max(1);
         }
         let spare = goal / 2 / records.len().max(1);
         for may_lose_changes in [false, true] {
@@ -159,17 +160,17 @@ impl Registers {
                 if used <= goal || record.has_late_changes() && !may_lose_changes {
                     return true;
                 }
-                used -= record.held().max(1);
+                used -= record.stored_count().max(1);
                 record.forget_late_changes(spare);
                 if !record.has_late_changes() {
                     settle(record, 0, &mut self.results);
-                    record.shorten();
+                    record.forget_fixed_order();
                 }
-                if let Some(rest) = record.rest() {
+                if let Some(rest) = record.state_at_rest() {
                     self.resting.insert(key.clone(), rest);
                     return false;
                 }
-                used += record.held().max(1);
+                used += record.stored_count().max(1);
                 true
             });
         }

@@ -3,7 +3,10 @@
 use history::{Event, EventKind, Process, Value, notation, operations};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use synthetic::{BANK_TOTAL, SYNTHETIC, SyntheticOptions, generate, script, synthetic, to_events};
+use synthetic::{
+    BANK_TOTAL, SYNTHETIC, SyntheticOptions, find_synthetic_model, generate, parse_script,
+    to_events,
+};
 
 use super::Watcher;
 use crate::linearizable::{LinearizableOptions, Unlimited, check};
@@ -25,7 +28,8 @@ fn online(events: &[Event], initial: &Value) -> (Option<u64>, Verdict) {
     let initial = Some(Initial::Value(initial.clone()));
     let options = CheckOptions { initial, ..CheckOptions::default() };
     let mut watcher = Watcher::new("register", None, &options).unwrap();
-    let found = events.iter().find(|event| watcher.push(event).len() + watcher.probe().len() > 0);
+    let found =
+        events.iter().find(|event| watcher.push(event).len() + watcher.check_now().len() > 0);
     (found.map(|event| event.index), watcher.finish(&Unlimited).verdict)
 }
 
@@ -133,8 +137,8 @@ fn watched(model: &str, events: &[Event]) -> Vec<u64> {
     for event in events {
         found.extend(watcher.push(event).iter().map(|it| it.index));
     }
-    found.extend(watcher.probe().iter().map(|it| it.index));
-    assert_eq!(watcher.obstacles().len(), 0);
+    found.extend(watcher.check_now().iter().map(|it| it.index));
+    assert_eq!(watcher.undecided_reasons().len(), 0);
     found
 }
 
@@ -161,9 +165,9 @@ fn streams_have_the_violations_of_the_whole_history(seeds: u64) {
                 let mut found = 0;
                 for (number, event) in to_events(history).iter().enumerate() {
                     found += watcher.push(event).len();
-                    found += if number % 37 == 0 { watcher.probe().len() } else { 0 };
+                    found += if number % 37 == 0 { watcher.check_now().len() } else { 0 };
                 }
-                let early = found + watcher.probe().len();
+                let early = found + watcher.check_now().len();
                 Some((early, early + watcher.finish(&Unlimited).violations.len()))
             };
             let (valid, _) = generate(model, None, &shape).unwrap();
@@ -202,10 +206,10 @@ fn a_queue_needs_memory_for_its_elements_only() {
         let watcher = Watcher::new("queue", None, &CheckOptions::default()).unwrap();
         let mut watcher = watcher.with_capacity(4);
         let (mut held, mut found): (usize, Vec<u64>) = (0, Vec::new());
-        for event in &to_events(&script(text)) {
+        for event in &to_events(&parse_script(text)) {
             found.extend(watcher.push(event).iter().map(|violation| violation.index));
-            found.extend(watcher.probe().iter().map(|violation| violation.index));
-            held = held.max(watcher.held());
+            found.extend(watcher.check_now().iter().map(|violation| violation.index));
+            held = held.max(watcher.stored_count());
         }
         assert!(held < 10, "{held} operations kept");
         found
@@ -219,8 +223,9 @@ fn a_queue_needs_memory_for_its_elements_only() {
 /// The number of violations in a script, and the obstacles.
 fn watch_script(model: &str, property: Option<&str>, text: &str) -> (usize, Vec<String>) {
     let mut watcher = Watcher::new(model, property, &CheckOptions::default()).unwrap();
-    let pushed: usize = to_events(&script(text)).iter().map(|it| watcher.push(it).len()).sum();
-    (pushed + watcher.probe().len(), watcher.obstacles())
+    let pushed: usize =
+        to_events(&parse_script(text)).iter().map(|it| watcher.push(it).len()).sum();
+    (pushed + watcher.check_now().len(), watcher.undecided_reasons())
 }
 
 #[test]
@@ -262,8 +267,8 @@ fn watch_long(model: &str, history: &[history::Operation]) -> (usize, Verdict, V
     for (number, event) in to_events(history).iter().enumerate() {
         watcher.push(event);
         if number % 100 == 0 {
-            watcher.probe();
-            held = held.max(watcher.held());
+            watcher.check_now();
+            held = held.max(watcher.stored_count());
         }
     }
     let ending = watcher.finish(&Unlimited);
@@ -286,7 +291,8 @@ fn a_long_stream_of_few_values_is_decided_in_bounded_memory(operations: usize) {
     for (crash_rate, keys) in [(0.0, 1), (0.01, 1), (0.01, 3), (0.0, 2_000)] {
         let shape =
             SyntheticOptions { operations, concurrency: 5, crash_rate, keys, at: 0.0, seed: 1 };
-        let (mut history, _) = generate(synthetic("cas-register").unwrap(), None, &shape).unwrap();
+        let (mut history, _) =
+            generate(find_synthetic_model("cas-register").unwrap(), None, &shape).unwrap();
         for operation in &mut history {
             fold(&mut operation.invoked);
             fold(&mut operation.result);
@@ -304,20 +310,20 @@ fn a_long_stream_of_few_values_is_decided_in_bounded_memory(operations: usize) {
 fn an_operation_that_never_ends_does_not_make_memory_grow() {
     let text = "8 write 9 ... | 9 read ... ; 0 read -> 9 ; ".to_owned()
         + &"0 write 1 ; 1 read -> 1 ; ".repeat(3_000);
-    let (held, verdict, _) = watch_long("register", &script(&text));
+    let (held, verdict, _) = watch_long("register", &parse_script(&text));
     assert!(held <= 1_250 && verdict == Verdict::Valid, "{held} {verdict:?}");
-    assert_ne!(watch_long("register", &script(&(text + "8 fail"))).1, Verdict::Valid);
+    assert_ne!(watch_long("register", &parse_script(&(text + "8 fail"))).1, Verdict::Valid);
 }
 
 #[test_tiers::tier(ci)]
 fn an_object_with_too_many_states_is_left_to_the_checker() {
     let late: String = (1..40).map(|element| format!("{element} add {element} ? ; ")).collect();
     let mut watcher = Watcher::new("set", None, &CheckOptions::default()).unwrap();
-    for event in to_events(&script(&(late + "0 add 0 ; 0 contains 0 -> false"))) {
+    for event in to_events(&parse_script(&(late + "0 add 0 ; 0 contains 0 -> false"))) {
         assert_eq!(watcher.push(&event), []);
     }
-    assert!(watcher.obstacles()[0].contains("too many states"));
-    assert_eq!(watcher.probe().len(), 1);
+    assert!(watcher.undecided_reasons()[0].contains("too many states"));
+    assert_eq!(watcher.check_now().len(), 1);
     let ending = watcher.finish(&Unlimited);
     assert_eq!((ending.verdict, ending.violations), (Verdict::Invalid, Vec::new()));
 }
@@ -326,7 +332,7 @@ fn an_object_with_too_many_states_is_left_to_the_checker() {
 fn windows_prove_only_properties_of_single_operations() {
     let watch = |model| {
         let shape = SyntheticOptions { operations: 1_500, ..SyntheticOptions::varied(3) };
-        watch_long(model, &generate(synthetic(model).unwrap(), None, &shape).unwrap().0)
+        watch_long(model, &generate(find_synthetic_model(model).unwrap(), None, &shape).unwrap().0)
     };
     assert_eq!(watch("bank").1, Verdict::Valid);
     assert_eq!(watch("queue").1, Verdict::Valid);
@@ -337,7 +343,7 @@ fn windows_prove_only_properties_of_single_operations() {
 
 #[test]
 fn an_operation_that_is_not_understood_ends_the_judging() {
-    let events = to_events(&script("0 write 1 ; 0 increment ; 0 read -> 2"));
+    let events = to_events(&parse_script("0 write 1 ; 0 increment ; 0 read -> 2"));
     assert_eq!(online(&events, &Value::Null), (None, Verdict::Unknown));
 }
 

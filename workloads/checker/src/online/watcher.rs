@@ -21,7 +21,7 @@ use super::registers::Registers;
 use super::windows::Windows;
 use crate::linearizable::StepBudget;
 use crate::model::Initial;
-use crate::transitions::{Transitions, check_transitions, known};
+use crate::transitions::{Transitions, check_transitions, known_specification};
 use crate::vacuous::is_observation;
 use crate::{
     Budget, Check, CheckOptions, CheckerInfo, Counterexample, Verdict, checker, doubt_vacuous,
@@ -98,7 +98,10 @@ impl Watcher {
         } else if let Some(collections) = Collections::new(model, info, options) {
             Judge::Collections(Box::new(collections))
         } else {
-            Judge::Objects(Box::new(Objects::known(known(model)?, options.initial.as_ref())))
+            Judge::Objects(Box::new(Objects::for_known_model(
+                known_specification(model)?,
+                options.initial.as_ref(),
+            )))
         };
         Some(Watcher::with_judge(judge, Checker::Known(info), options.clone()))
     }
@@ -141,7 +144,7 @@ impl Watcher {
     }
 
     /// The way in which this checker works.
-    pub fn watched(&self) -> Watched {
+    pub fn mode(&self) -> Watched {
         match self.judge {
             Judge::Registers(_) => Watched::Registers,
             Judge::Objects(_) | Judge::Collections(_) => Watched::Objects,
@@ -179,12 +182,12 @@ impl Watcher {
     }
 
     /// Looks for violations that `push` finds only later. To be called a few times a second.
-    pub fn probe(&mut self) -> Vec<Violation> {
+    pub fn check_now(&mut self) -> Vec<Violation> {
         let found = match &mut self.judge {
-            Judge::Registers(registers) => registers.probe(None),
-            Judge::Objects(objects) => objects.probe(),
-            Judge::Collections(collections) => collections.probe(),
-            Judge::Windows(windows) => windows.probe(),
+            Judge::Registers(registers) => registers.check_now(None),
+            Judge::Objects(objects) => objects.check_now(),
+            Judge::Collections(collections) => collections.check_now(),
+            Judge::Windows(windows) => windows.check_now(),
         };
         let mut found = self.reported(found);
         let more = self.probe_whole();
@@ -217,13 +220,13 @@ impl Watcher {
     /// Judges the stream as a complete history, in which open operations have an unknown outcome.
     pub fn finish(mut self, budget: &dyn Budget) -> Ending {
         let found = match &mut self.judge {
-            Judge::Registers(registers) => registers.probe(Some(budget)),
+            Judge::Registers(registers) => registers.check_now(Some(budget)),
             Judge::Objects(objects) => objects.finish(),
-            Judge::Collections(collections) => collections.probe(),
-            Judge::Windows(windows) => windows.probe(),
+            Judge::Collections(collections) => collections.check_now(),
+            Judge::Windows(windows) => windows.check_now(),
         };
         let violations = self.reported(found);
-        let mut obstacles = self.obstacles();
+        let mut obstacles = self.undecided_reasons();
         if let (Judge::Windows(windows), None) = (&self.judge, &self.open.obstacle) {
             obstacles.extend(windows.left_out(self.capacity));
         }
@@ -285,7 +288,7 @@ impl Watcher {
     /// The violations of an invalid check that are new.
     fn unreported(&mut self, check: Check, operations: &[Operation]) -> Vec<Violation> {
         let mut found = match &mut self.judge {
-            Judge::Windows(windows) => windows.unreported(check.anomalies, operations),
+            Judge::Windows(windows) => windows.new_violations(check.anomalies, operations),
             Judge::Registers(_) | Judge::Objects(_) | Judge::Collections(_) => {
                 self.of_other_keys(check.counterexamples, operations)
             }
@@ -308,24 +311,24 @@ impl Watcher {
     }
 
     /// Number of stored operations, values and transitions.
-    pub fn held(&self) -> usize {
+    pub fn stored_count(&self) -> usize {
         let whole = self.whole.as_ref().map_or(0, |whole| whole.operations().len());
         whole
             + match &self.judge {
-                Judge::Registers(registers) => registers.held(),
-                Judge::Objects(objects) => objects.held(),
-                Judge::Collections(collections) => collections.held(),
-                Judge::Windows(windows) => windows.held(),
+                Judge::Registers(registers) => registers.stored_count(),
+                Judge::Objects(objects) => objects.stored_count(),
+                Judge::Collections(collections) => collections.stored_count(),
+                Judge::Windows(windows) => windows.stored_count(),
             }
     }
 
     /// The reasons so far why something could not be judged, other than violations. Only
     /// [`finish`](Self::finish) tells whether the stream is valid.
-    pub fn obstacles(&self) -> Vec<String> {
+    pub fn undecided_reasons(&self) -> Vec<String> {
         let mut obstacles = match &self.judge {
-            Judge::Registers(registers) => registers.obstacles(),
-            Judge::Objects(objects) => objects.obstacles(),
-            Judge::Collections(collections) => collections.obstacles(),
+            Judge::Registers(registers) => registers.undecided_reasons(),
+            Judge::Objects(objects) => objects.undecided_reasons(),
+            Judge::Collections(collections) => collections.undecided_reasons(),
             Judge::Windows(windows) => windows.obstacle.iter().cloned().collect(),
         };
         obstacles.extend(self.open.obstacle.clone());

@@ -195,7 +195,7 @@ impl Windows {
         if self.windows[0].operations().len() < self.size {
             return Vec::new();
         }
-        let found = self.probe();
+        let found = self.check_now();
         self.windows.swap(0, 1);
         self.windows[1] = Pairing::new(ProcessReuse::Rename);
         found
@@ -233,7 +233,7 @@ impl Windows {
     }
 
     /// Judges the operations so far. Returns the new violations.
-    pub(super) fn probe(&mut self) -> Vec<Violation> {
+    pub(super) fn check_now(&mut self) -> Vec<Violation> {
         if !std::mem::take(&mut self.is_new) || self.has_repeats {
             return Vec::new();
         }
@@ -256,7 +256,7 @@ impl Windows {
     }
 
     /// The violations of those anomalies in these operations that are new.
-    pub(super) fn unreported(
+    pub(super) fn new_violations(
         &mut self,
         anomalies: Vec<Anomaly>,
         operations: &[Operation],
@@ -265,7 +265,7 @@ impl Windows {
     }
 
     /// Number of stored operations.
-    pub(super) fn held(&self) -> usize {
+    pub(super) fn stored_count(&self) -> usize {
         self.windows.iter().map(|window| window.operations().len()).sum()
     }
 }

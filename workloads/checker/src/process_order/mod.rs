@@ -24,9 +24,9 @@ pub(super) use tests::history;
 
 use history::Operation;
 
-use super::linearizable::{Meter, decide, partition};
+use super::linearizable::{Meter, decide, partition_by_key};
 use super::{Anomaly, Budget, Check, CheckOptions, PartitionCounts, Verdict, Witness};
-use crate::findings::unanswered;
+use crate::findings::describe_unanswered;
 use crate::model::{Decision, Entry, Model, ObjectModel, UnsuitableOperation};
 
 /// Maximum number of steps of the preceding linearizability check.
@@ -41,11 +41,12 @@ pub(crate) fn check_sequential<M: ObjectModel>(
     let initial = options.initial.clone().unwrap_or_else(M::usual_initial);
     let mut partitions = PartitionCounts::default();
     let (mut reason, mut anomalies, mut witness) = (None, Vec::new(), Vec::new());
-    for (key, operations) in partition(operations) {
+    for (key, operations) in partition_by_key(operations) {
         let (model, entries) = M::encode(&operations, &initial)?;
         let mut meter = Meter::new(budget);
-        let decision =
-            meter.ask(0).and_then(|()| sequential(&model, &operations, &entries, &mut meter));
+        let decision = meter
+            .check_budget(0)
+            .and_then(|()| sequential(&model, &operations, &entries, &mut meter));
         match decision {
             Ok(Decision::Order(order)) => {
                 partitions.valid += 1;
@@ -97,7 +98,7 @@ pub(crate) fn check_sequential<M: ObjectModel>(
             Verdict::Valid,
             format!(
                 "{total} {objects}, each with a legal order that respects program order{}",
-                unanswered(operations)
+                describe_unanswered(operations)
             ),
         ),
     };
@@ -118,7 +119,7 @@ pub(super) fn sequential<M: Model>(
     entries: &[Entry<M::Op>],
     meter: &mut Meter<'_>,
 ) -> Result<Decision, String> {
-    let mut attempt = meter.attempt(LINEARIZABLE_STEPS);
+    let mut attempt = meter.with_step_limit(LINEARIZABLE_STEPS);
     if let Ok(Decision::Order(order)) = decide(model, entries, &mut attempt) {
         return Ok(Decision::Order(order));
     }

@@ -10,12 +10,12 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use history::plural::counted;
+use history::plural::format_count;
 use history::{Operation, Outcome, Value};
 
-use crate::findings::{Findings, Spending, VerdictBasis, brief, label, text};
+use crate::findings::{Findings, Spending, VerdictBasis, format_truncated, label, text};
 use crate::model::{Initial, UnsuitableOperation};
-use crate::order::{acknowledged, by_key};
+use crate::order::{acknowledged_at, by_key};
 use crate::set_full::read_with_or_without;
 use crate::{Budget, Check, CheckOptions};
 
@@ -50,7 +50,7 @@ impl<'a> Writes<'a> {
             self.failed.insert(value, position);
             return;
         }
-        let end = acknowledged(operation);
+        let end = acknowledged_at(operation);
         let write = Write { position, start: operation.invoke_index, end: end.unwrap_or(u64::MAX) };
         let same = self.by_value.entry(value).or_default();
         let longer = same.last().map(|(_, other)| *other).filter(|other| other.end > write.end);
@@ -121,7 +121,7 @@ impl<'a> Judge<'a> {
                 [_, None] => format!(
                     "{} saw {}, but every write of it had failed or not begun.",
                     label(wrong),
-                    brief(element.unwrap_or(value))
+                    format_truncated(element.unwrap_or(value))
                 ),
                 [None, _] => "A was acknowledged before B began, but B did not see it.".to_owned(),
                 _ => "B replaced A and was acknowledged before C began, but C saw A.".to_owned(),
@@ -138,12 +138,13 @@ impl<'a> Judge<'a> {
     ) -> Result<(), UnsuitableOperation> {
         let read = &self.operations[position];
         let list = read.result.as_list().or(read.result.is_null().then_some(&[]));
-        let list = list
-            .ok_or_else(|| UnsuitableOperation::value(read, "a list of elements", &read.result))?;
+        let list = list.ok_or_else(|| {
+            UnsuitableOperation::bad_value(read, "a list of elements", &read.result)
+        })?;
         let mut found = BTreeSet::new();
         for element in list.iter().filter(|element| !found.insert(*element)) {
             self.findings.add("duplicate-element", read.key.as_ref(), &[position], || {
-                vec![format!("A has {} more than once.", brief(element))]
+                vec![format!("A has {} more than once.", format_truncated(element))]
             });
         }
         for (element, writes) in elements {
@@ -158,9 +159,9 @@ impl<'a> Judge<'a> {
     fn finish(self, spent: Option<String>) -> Check {
         let claim = format!(
             "{} saw every write that was acknowledged earlier",
-            counted(self.reads, "read")
+            format_count(self.reads, "read")
         );
-        self.findings.check(
+        self.findings.into_check(
             "regular",
             spent,
             VerdictBasis::new(self.reads, claim, "no read succeeded"),
@@ -215,7 +216,7 @@ pub(super) fn check_registers(
                 }
             }
         }
-        reads.retain(|(position, _)| acknowledged(&operations[*position]).is_some());
+        reads.retain(|(position, _)| acknowledged_at(&operations[*position]).is_some());
         for (position, value) in reads {
             let is_initial = match &options.initial {
                 Some(Initial::Any) => true,
@@ -250,7 +251,7 @@ pub(super) fn check_sets(
                 "add" => elements.entry(element).or_default().add(position, operation, &PRESENT),
                 "remove" => elements.entry(element).or_default().add(position, operation, &NOTHING),
                 "read" | "contains" => {
-                    reads.extend(acknowledged(operation).map(|_| (position, element)))
+                    reads.extend(acknowledged_at(operation).map(|_| (position, element)))
                 }
                 _ => {
                     return Err(UnsuitableOperation::function(
@@ -272,7 +273,7 @@ pub(super) fn check_sets(
                     elements.entry(element).or_default(),
                     in_set(position, element, *found, initial),
                 ),
-                other => return Err(UnsuitableOperation::value(read, "true or false", other)),
+                other => return Err(UnsuitableOperation::bad_value(read, "true or false", other)),
             }
         }
     }

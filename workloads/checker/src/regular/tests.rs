@@ -2,21 +2,24 @@ use rand::prelude::*;
 use rand_chacha::ChaCha8Rng;
 
 use super::*;
-use crate::script::{judged, kinds, script};
+use crate::script::{anomaly_kinds, check_script, parse_script};
 use crate::{CheckFn, Verdict};
 
 #[test]
 fn only_a_write_without_an_acknowledgement_may_come_and_go() {
-    let check = |text| judged(check_registers, text);
+    let check = |text| check_script(check_registers, text);
     assert_eq!(
         check("0 write 1 ; 0 write 2 ? ; 1 read -> 2 ; 1 read -> 1").verdict,
         Verdict::Valid
     );
-    assert_eq!(kinds(&check("0 write 1 ; 0 write 2 ; 1 read -> 1")), ["missed-write"]);
-    assert_eq!(kinds(&check("0 write 1 ; 0 write 2 ; 1 cas [1,3]")), ["missed-write"]);
-    assert_eq!(kinds(&check("0 write 1 ! ; 1 read -> 1")), ["never-written"]);
+    assert_eq!(anomaly_kinds(&check("0 write 1 ; 0 write 2 ; 1 read -> 1")), ["missed-write"]);
+    assert_eq!(anomaly_kinds(&check("0 write 1 ; 0 write 2 ; 1 cas [1,3]")), ["missed-write"]);
+    assert_eq!(anomaly_kinds(&check("0 write 1 ! ; 1 read -> 1")), ["never-written"]);
     assert_eq!(check("0 write 1").verdict, Verdict::Unknown);
-    assert_eq!(kinds(&judged(check_sets, "0 add 1 ; 1 read -> [1,1]")), ["duplicate-element"]);
+    assert_eq!(
+        anomaly_kinds(&check_script(check_sets, "0 add 1 ; 1 read -> [1,1]")),
+        ["duplicate-element"]
+    );
 }
 
 /// Whether some order of the writes and this one read respects real time and gives the read its result.
@@ -25,7 +28,7 @@ fn has_order(state: &Value, writes: &[&Operation], read: &Operation, result: &Va
         writes
             .iter()
             .chain([&read])
-            .all(|other| acknowledged(other).is_none_or(|end| end > next.invoke_index))
+            .all(|other| acknowledged_at(other).is_none_or(|end| end > next.invoke_index))
     };
     may_be_next(read) && state == result
         || (0..writes.len()).filter(|next| may_be_next(writes[*next])).any(|next| {
@@ -52,7 +55,7 @@ fn agrees_with_brute_force(check: CheckFn, writes: &[&str], results: &[&str]) {
             ),
             false => format!("{process} read -> {}", results.choose(rng).unwrap()),
         });
-        let mut operations = script(&Vec::from_iter(texts).join(" ; "));
+        let mut operations = parse_script(&Vec::from_iter(texts).join(" ; "));
         for (number, operation) in (0..).zip(&mut operations) {
             operation.invoke_index = 10 * number;
             operation.complete_index =

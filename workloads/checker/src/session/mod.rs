@@ -22,8 +22,8 @@ mod tests;
 
 use history::{Operation, Value};
 
-use super::findings::unanswered;
-use super::linearizable::partition;
+use super::findings::describe_unanswered;
+use super::linearizable::partition_by_key;
 use super::{Anomaly, Budget, Check, CheckOptions, PartitionCounts, Verdict};
 use crate::model::{Initial, ObjectModel, Register, UnsuitableOperation};
 
@@ -113,7 +113,7 @@ fn check(
     let initial = options.initial.clone().unwrap_or(Initial::Value(Value::Null));
     let mut partitions = PartitionCounts::default();
     let (mut reason, mut anomalies) = (None, Vec::new());
-    for (key, operations) in partition(operations) {
+    for (key, operations) in partition_by_key(operations) {
         if let Some(spent) = budget.exhausted(operations.len() * 100) {
             partitions.unknown += 1;
             reason.get_or_insert(spent);
@@ -143,9 +143,10 @@ fn check(
             Verdict::Unknown,
             format!("{name} could not be decided on {unknown} of {total} {objects}"),
         ),
-        _ => {
-            (Verdict::Valid, format!("{name} holds on {total} {objects}{}", unanswered(operations)))
-        }
+        _ => (
+            Verdict::Valid,
+            format!("{name} holds on {total} {objects}{}", describe_unanswered(operations)),
+        ),
     };
     anomalies.truncate(ANOMALIES_MAX);
     Ok(Check {

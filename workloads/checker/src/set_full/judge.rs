@@ -3,11 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use history::moments::duration;
-use history::plural::counted;
+use history::plural::format_count;
 use history::{Float, Operation, Value};
 
 use super::timeline::{Element, Timeline};
-use crate::findings::{Findings, Spending, VerdictBasis, brief, label, measured, text};
+use crate::findings::{
+    Findings, Spending, VerdictBasis, format_truncated, label, measurement, text,
+};
 use crate::model::{Initial, UnsuitableOperation};
 use crate::order::{by_key, has_times};
 use crate::{Budget, Check, CheckOptions, Measurement};
@@ -72,10 +74,13 @@ pub(crate) fn check(
         (tally.until_stable, tally.until_lost) = (Vec::new(), Vec::new());
     }
     let measurements = measurements(&mut tally, &findings);
-    let summary =
-        format!("{} stable, {} never read", counted(tally.stable, "element"), tally.never_read);
+    let summary = format!(
+        "{} stable, {} never read",
+        format_count(tally.stable, "element"),
+        tally.never_read
+    );
     let valid = VerdictBasis::new(tally.stable, summary, "no element was observed to be stable");
-    Ok(findings.check("set-full", spent, valid, measurements))
+    Ok(findings.into_check("set-full", spent, valid, measurements))
 }
 
 fn last_reads(operations: &[Operation], reads: &[usize]) -> BTreeSet<usize> {
@@ -101,7 +106,10 @@ impl Judge<'_, '_> {
         self.origin(element, value, initial);
         if let Some((read, times)) = element.repeated {
             self.findings.add("duplicate-element", self.key, &[read], || {
-                vec![format!("A has {} {times} times; a set has an element once.", brief(value))]
+                vec![format!(
+                    "A has {} {times} times; a set has an element once.",
+                    format_truncated(value)
+                )]
             });
         }
         let began = |position: usize| self.operations[position].invoke_index;
@@ -128,7 +136,7 @@ impl Judge<'_, '_> {
             Some(Initial::Value(Value::List(list))) if list.contains(value) => return,
             Some(Initial::Value(_)) | None => {}
         }
-        let name = brief(value);
+        let name = format_truncated(value);
         match (element.added, element.failed, element.known) {
             (None, Some(failed), _) => {
                 self.findings.add("failed-add-visible", self.key, &[failed, found], || {
@@ -156,7 +164,7 @@ impl Judge<'_, '_> {
         let (Some((_, witness)), Some(missed)) = (element.known, element.absent) else {
             return;
         };
-        let name = brief(value);
+        let name = format_truncated(value);
         let operations = self.operations;
         let known_at = operations[witness].complete_time.unwrap_or(0);
         let found_at = element.present.map_or(0, |it| operations[it].invoke_time + 1);
@@ -224,8 +232,8 @@ pub(crate) fn read_with_or_without(operation: &Operation, element: &Value) -> St
     match operation.result.as_list() {
         Some(list) if operation.f == "read" => {
             let has = if list.contains(element) { "with" } else { "without" };
-            let count = counted(list.len() as u64, "element");
-            format!("read -> {count}, {has} {}", brief(element))
+            let count = format_count(list.len() as u64, "element");
+            format!("read -> {count}, {has} {}", format_truncated(element))
         }
         _ => text(operation),
     }
@@ -233,12 +241,12 @@ pub(crate) fn read_with_or_without(operation: &Operation, element: &Value) -> St
 
 fn measurements(tally: &mut Tally, findings: &Findings<'_>) -> Vec<Measurement> {
     let mut measurements = vec![
-        measured("attempted", tally.attempts),
-        measured("stable", tally.stable),
-        measured("lost", findings.count("lost-element")),
-        measured("never read", tally.never_read),
-        measured("stale", tally.stale),
-        measured("duplicated", findings.count("duplicate-element")),
+        measurement("attempted", tally.attempts),
+        measurement("stable", tally.stable),
+        measurement("lost", findings.count("lost-element")),
+        measurement("never read", tally.never_read),
+        measurement("stale", tally.stale),
+        measurement("duplicated", findings.count("duplicate-element")),
     ];
     for (what, latencies) in
         [("until stable", &mut tally.until_stable), ("until lost", &mut tally.until_lost)]
@@ -252,7 +260,7 @@ fn measurements(tally: &mut Tally, findings: &Findings<'_>) -> Vec<Measurement> 
             if let Some(latency) = quantile(latencies, share) {
                 let millis = (latency as f64 / 1e3).round() / 1e3;
                 let millis = Value::Float(Float(millis));
-                measurements.push(measured(&format!("{what}, {name}, ms"), millis));
+                measurements.push(measurement(&format!("{what}, {name}, ms"), millis));
             }
         }
     }

@@ -1,21 +1,22 @@
 use super::*;
 use crate::model::Initial;
 use crate::script::{
-    judged, judged_for_nothing, judged_with, kinds, number, options, script, words,
+    anomaly_kinds, check_script, explanations, judged_for_nothing, judged_with, measurement_value,
+    options, parse_script,
 };
 use crate::{CheckOptions, Verdict};
 
 #[track_caller]
 fn valid(text: &str) {
-    let check = judged(check, text);
-    assert_eq!(check.verdict, Verdict::Valid, "{text}: {}", words(&check));
+    let check = check_script(check, text);
+    assert_eq!(check.verdict, Verdict::Valid, "{text}: {}", explanations(&check));
 }
 
 #[track_caller]
 fn invalid(text: &str, kind: &str) {
-    let check = judged(check, text);
+    let check = check_script(check, text);
     assert_eq!(check.verdict, Verdict::Invalid, "{text}");
-    assert_eq!(kinds(&check), [kind], "{text}: {}", words(&check));
+    assert_eq!(anomaly_kinds(&check), [kind], "{text}: {}", explanations(&check));
 }
 
 #[test]
@@ -27,28 +28,28 @@ fn what_was_added_is_found() {
 
 #[test]
 fn an_element_that_shows_up_late_is_stale_and_not_lost() {
-    let check = judged(check, "0 add 1 ; 1 read -> [] ; 1 read -> [1]");
+    let check = check_script(check, "0 add 1 ; 1 read -> [] ; 1 read -> [1]");
     assert_eq!(check.verdict, Verdict::Valid);
-    assert_eq!(number(&check, "stale"), 1.into());
-    assert_eq!(number(&check, "stable"), 1.into());
-    assert_eq!(number(&check, "until stable, longest, ms").to_string(), "1.0");
+    assert_eq!(measurement_value(&check, "stale"), 1.into());
+    assert_eq!(measurement_value(&check, "stable"), 1.into());
+    assert_eq!(measurement_value(&check, "until stable, longest, ms").to_string(), "1.0");
 }
 
 #[test]
 fn a_read_beside_the_addition_may_miss_it() {
-    let check = judged(check, "0 add 1 | 1 read -> [] ; 0 add 2 ; 1 read -> [2]");
+    let check = check_script(check, "0 add 1 | 1 read -> [] ; 0 add 2 ; 1 read -> [2]");
     // 1 was missed by a read that began when it was known.
-    assert_eq!(kinds(&check), ["lost-element"]);
-    let check = judged(super::check, "1 read ... ; 0 add 1 ; 1 ok -> [] ; 0 add 2");
+    assert_eq!(anomaly_kinds(&check), ["lost-element"]);
+    let check = check_script(super::check, "1 read ... ; 0 add 1 ; 1 ok -> [] ; 0 add 2");
     assert_eq!(check.verdict, Verdict::Unknown);
-    assert_eq!(number(&check, "never read"), 2.into());
+    assert_eq!(measurement_value(&check, "never read"), 2.into());
 }
 
 #[test]
 fn an_addition_of_unknown_outcome_owes_nothing_until_it_is_found() {
-    let check = judged(check, "0 add 1 ? ; 1 add 2 ; 1 read -> [2]");
+    let check = check_script(check, "0 add 1 ? ; 1 add 2 ; 1 read -> [2]");
     assert_eq!(check.verdict, Verdict::Valid);
-    assert_eq!(number(&check, "never read"), 1.into());
+    assert_eq!(measurement_value(&check, "never read"), 1.into());
     valid("0 add 1 ? ; 1 read -> [] ; 1 read -> [1]");
     invalid("0 add 1 ? ; 1 read -> [1] ; 1 read -> []", "lost-element");
 }
@@ -92,12 +93,12 @@ fn each_key_is_a_set() {
 
 #[test]
 fn nothing_stable_proves_nothing() {
-    assert_eq!(judged(check, "0 read -> []").verdict, Verdict::Unknown);
+    assert_eq!(check_script(check, "0 read -> []").verdict, Verdict::Unknown);
 }
 
 #[test]
 fn a_lost_element_is_explained() {
-    let check = judged(check, "0 add 5 ; 1 read -> [5] ; 2 read -> []");
+    let check = check_script(check, "0 add 5 ; 1 read -> [5] ; 2 read -> []");
     expect_test::expect![[r#"
         lost-element
           A: add 5
@@ -107,13 +108,13 @@ fn a_lost_element_is_explained() {
           B was the last read to find 5.
           C began 3 ms after A ended, and did not find 5; nor did any read after it. Nothing removes elements, so it was lost.
     "#]]
-    .assert_eq(&words(&check));
+    .assert_eq(&explanations(&check));
 }
 
 #[test]
 fn a_spent_budget_is_no_verdict() {
     let text: Vec<String> = (0..5000).map(|it| format!("0 add {it}")).collect();
-    let history = script(&format!("{} ; 0 read -> []", text.join(" ; ")));
+    let history = parse_script(&format!("{} ; 0 read -> []", text.join(" ; ")));
     let check = judged_for_nothing(check, &history);
     assert_eq!(check.verdict, Verdict::Unknown);
     assert_eq!(check.reason.as_deref(), Some("nothing to spend"));
@@ -143,10 +144,15 @@ fn the_last_reads_are_those_of_the_definition() {
             }
             text.push(format!("0 add {element}"));
         }
-        let operations = script(&text.join(" ; "));
-        let judged = judged(check, &text.join(" ; "));
+        let operations = parse_script(&text.join(" ; "));
+        let judged = check_script(check, &text.join(" ; "));
         let lost = (0..8).filter(|&element| is_lost(&operations, element)).count() as u64;
-        assert_eq!(number(&judged, "lost"), lost.into(), "round {round}: {}", text.join(" ; "));
+        assert_eq!(
+            measurement_value(&judged, "lost"),
+            lost.into(),
+            "round {round}: {}",
+            text.join(" ; ")
+        );
     }
 }
 
@@ -171,7 +177,7 @@ fn is_lost(operations: &[history::Operation], element: i64) -> bool {
 #[test]
 fn a_lost_acknowledged_addition_is_shown_before_those_that_came_and_went() {
     let text = "0 @a add 1 ? ; 1 @a read -> [1] ; 1 @a read -> [] ; 2 @b add 2 ; 1 @b read -> []";
-    let anomalies = judged(check, text).anomalies;
+    let anomalies = check_script(check, text).anomalies;
     assert_eq!(anomalies[0].operations[0].text, "add 2");
     assert_eq!(anomalies[1].operations[2].text, "add 1 (unknown outcome)");
 }

@@ -3,9 +3,9 @@
 use history::{Operation, Outcome, Value};
 use rustc_hash::FxHashMap;
 
-use crate::findings::{Spending, brief};
+use crate::findings::{Spending, format_truncated};
 use crate::model::UnsuitableOperation;
-use crate::order::acknowledged;
+use crate::order::acknowledged_at;
 
 /// One element of one set.
 #[derive(Debug, Clone, Default)]
@@ -80,7 +80,7 @@ impl<'a> Timeline<'a> {
             Outcome::Ok | Outcome::Info => element.added.get_or_insert(position),
             Outcome::Fail => element.failed.get_or_insert(position),
         };
-        if let Some(completed) = acknowledged(operation) {
+        if let Some(completed) = acknowledged_at(operation) {
             element.acknowledged.get_or_insert(position);
             earlier(&mut element.known, completed, position);
         }
@@ -169,8 +169,8 @@ fn unsuitable(operation: &Operation) -> UnsuitableOperation {
         got: format!(
             "{} {} -> {}",
             operation.f,
-            brief(&operation.invoked),
-            brief(&operation.result)
+            format_truncated(&operation.invoked),
+            format_truncated(&operation.result)
         ),
     }
 }

@@ -68,7 +68,7 @@ impl<M: Model + Clone> Frontier<M> {
     }
 
     /// Renames all states and operations.
-    pub(crate) fn change(
+    pub(crate) fn map_states_and_ops(
         &mut self,
         model: impl Fn(&M) -> M,
         state: impl Fn(&M::State) -> M::State,

@@ -13,7 +13,7 @@ use crate::model::Initial;
 const ANY: &str = "any value";
 
 /// The specification of an object, by the name of its model.
-pub(crate) fn known(model: &str) -> Option<Known> {
+pub(crate) fn known_specification(model: &str) -> Option<Known> {
     Some(match model {
         "set" | "set-full" | "grow-only-set" => Known::Set,
         "counter" => Known::Counter,

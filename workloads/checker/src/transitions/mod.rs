@@ -18,10 +18,10 @@ use history::{Operation, Outcome, SmolStr, Value};
 use thiserror::Error;
 
 use super::linearizable::check_encoded;
-use super::model::{Entry, Initial, UnsuitableOperation, completion};
+use super::model::{Entry, Initial, UnsuitableOperation, completion_time};
 use super::{Budget, Check, CheckOptions};
 pub(crate) use frontier::Frontier;
-pub(crate) use known::{Known, known};
+pub(crate) use known::{Known, known_specification};
 pub(crate) use own::Own;
 pub(crate) use table::Table;
 
@@ -86,9 +86,9 @@ pub fn check_transitions(
         let entries = entries.filter(|(_, operation)| operation.outcome != Outcome::Fail);
         let entries = entries.map(|(id, operation)| Entry {
             id,
-            op: table.call(Call::of(operation)),
+            op: table.intern_call(Call::of(operation)),
             invoked: 2 * operation.invoke_index,
-            completed: completion(operation),
+            completed: completion_time(operation),
         });
         Ok::<_, UnsuitableOperation>((model, entries.collect()))
     };

@@ -33,12 +33,12 @@ impl fmt::Debug for Own {
 impl Own {
     /// An object with this initial state.
     pub(crate) fn new(table: Arc<Table>, initial: &Value) -> Self {
-        let initial = table.state(vec![initial.clone()]);
+        let initial = table.intern_state(vec![initial.clone()]);
         Self { table, initial }
     }
 
     /// The same specification with another table. Only its transitions are used from then on.
-    pub(crate) fn with(&self, table: &Arc<Table>) -> Self {
+    pub(crate) fn with_table(&self, table: &Arc<Table>) -> Self {
         Self { table: Arc::clone(table), initial: self.initial }
     }
 }
@@ -52,7 +52,7 @@ impl Model for Own {
     }
 
     fn step(&self, state: &u32, op: &u32) -> Option<u32> {
-        self.table.next(*state, *op)
+        self.table.next_state(*state, *op)
     }
 
     /// Always false, because any user-defined function may change some state.
@@ -69,7 +69,7 @@ impl Model for Own {
             moments.extend((!entry.is_crashed()).then_some((entry.completed, position)));
         }
         moments.sort_unstable();
-        let mut meter = Meter::new(budget).attempt(STEPS_MAX);
+        let mut meter = Meter::new(budget).with_step_limit(STEPS_MAX);
         let mut frontier = Frontier::new(self);
         // The last moments at which no operation was open, with the states.
         let mut rests = VecDeque::from([(0, self.initial)]);

@@ -35,7 +35,7 @@ impl Table {
     }
 
     /// A table of the same specification, without any known transition.
-    pub(crate) fn empty(&self) -> Self {
+    pub(crate) fn empty_copy(&self) -> Self {
         Self::new(&self.transitions)
     }
 
@@ -46,7 +46,7 @@ impl Table {
     }
 
     /// The work done so far: one for each lookup, plus the size of the state if it was a new one.
-    pub(crate) fn work(&self) -> u64 {
+    pub(crate) fn work_done(&self) -> u64 {
         self.known().work
     }
 
@@ -61,7 +61,7 @@ impl Table {
     }
 
     /// The number of a call.
-    pub(crate) fn call(&self, call: Call) -> u32 {
+    pub(crate) fn intern_call(&self, call: Call) -> u32 {
         let known = &mut *self.known();
         let next = known.calls.len() as u32;
         *known.call_numbers.entry(call).or_insert_with_key(|call| {
@@ -71,7 +71,7 @@ impl Table {
     }
 
     /// The number of the state in which the object has one of these values.
-    pub(crate) fn state(&self, values: Vec<Value>) -> u32 {
+    pub(crate) fn intern_state(&self, values: Vec<Value>) -> u32 {
         self.known().state(values)
     }
 
@@ -94,7 +94,7 @@ impl Table {
     }
 
     /// The state after a call. None if the call is impossible, or the specification failed.
-    pub(crate) fn next(&self, state: u32, call: u32) -> Option<u32> {
+    pub(crate) fn next_state(&self, state: u32, call: u32) -> Option<u32> {
         let known = &mut *self.known();
         if known.failure.is_some() {
             return None;

@@ -1,13 +1,13 @@
 //! Judges each watch separately, and compares it with all changes.
 
-use history::plural::counted;
+use history::plural::format_count;
 use history::{Operation, Value};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::changes::Changes;
 use super::origins::report_wrong_revisions;
-use super::streams::{Change, Range, Stream, Watch, name, streams};
-use crate::findings::{Findings, Spending, VerdictBasis, brief, measured};
+use super::streams::{Change, Range, Stream, Watch, name, parse_streams};
+use crate::findings::{Findings, Spending, VerdictBasis, format_truncated, measurement};
 use crate::model::UnsuitableOperation;
 use crate::order::expect_some;
 use crate::{Budget, Check, CheckOptions};
@@ -19,7 +19,7 @@ pub(crate) fn check(
     budget: &dyn Budget,
 ) -> Result<Check, UnsuitableOperation> {
     expect_some(operations, &["watch", "put", "delete"], "watch, put or delete")?;
-    let streams = streams(operations)?;
+    let streams = parse_streams(operations)?;
     let changes = Changes::new(&streams);
     let mut judge = Judge { changes: &changes, findings: Findings::new(operations) };
     let mut spending = Spending::new(budget);
@@ -45,23 +45,23 @@ pub(crate) fn check(
         }
     }
     let measurements = vec![
-        measured("watches", watches),
-        measured("changes delivered", delivered),
-        measured("changes known", changes.all.len() as u64),
+        measurement("watches", watches),
+        measurement("changes delivered", delivered),
+        measurement("changes known", changes.all.len() as u64),
     ];
     let summary = format!(
         "{} delivered {} as promised",
-        counted(watches, "watch"),
-        counted(delivered, "change")
+        format_count(watches, "watch"),
+        format_count(delivered, "change")
     );
     let lack = "no watch delivered anything to check: a change, two bookmarks (progress notifications), \
          or a bookmark after the requested revision";
-    let valid = VerdictBasis::new(delivered + bookmarks, summary, lack).without(
+    let valid = VerdictBasis::new(delivered + bookmarks, summary, lack).with_unchecked(
         silent,
         "watch",
         "that delivered nothing",
     );
-    Ok(judge.findings.check("watch", spent, valid, measurements))
+    Ok(judge.findings.into_check("watch", spent, valid, measurements))
 }
 
 struct Judge<'a, 'c> {
@@ -173,7 +173,7 @@ impl<'a> Judge<'a, '_> {
                 continue;
             }
             if let Some(previous) = change.previous.filter(|&previous| previous != earlier.value) {
-                let told = previous.map_or("nothing".to_owned(), brief);
+                let told = previous.map_or("nothing".to_owned(), format_truncated);
                 let words = format!(
                     "A got {} with {told} as the value before, but the change before was {}.",
                     name(change),
@@ -218,7 +218,7 @@ impl<'a> Judge<'a, '_> {
             Some(other) => format!("but there was {}", name(other)),
             None => return,
         };
-        let value = change.previous.flatten().map_or("a value".to_owned(), brief);
+        let value = change.previous.flatten().map_or("a value".to_owned(), format_truncated);
         let words = format!(
             "A got {} as the change after {value} of revision {told}, {flaw}.",
             name(change)

@@ -8,7 +8,7 @@ use history::{Operation, Outcome, Value};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::changes::Changes;
-use super::streams::{Stream, name, wanted};
+use super::streams::{Stream, intended_write, name};
 use crate::findings::Findings;
 
 /// The functions whose effects on keys are known.
@@ -39,7 +39,7 @@ pub(super) fn report_wrong_revisions(
     }
     let mut writes: FxHashMap<(&Value, Option<&Value>), Writes> = FxHashMap::default();
     for operation in operations {
-        let Some(change @ (_, value)) = wanted(operation) else { continue };
+        let Some(change @ (_, value)) = intended_write(operation) else { continue };
         writes.entry(change).or_default().has_unknown_revision |= match operation.outcome {
             Outcome::Ok => operation.result.get("revision").and_then(Value::as_i64).is_none(),
             Outcome::Info => true,

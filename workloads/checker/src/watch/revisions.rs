@@ -14,14 +14,14 @@
 //! A `status` has a result such as `{"revision":7}`. It may be stale, but later writes and scans must
 //! not fall below it.
 
-use history::plural::counted;
+use history::plural::format_count;
 use history::{Operation, Outcome, Value};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::changes::Changes;
 use super::origins::report_wrong_revisions;
-use super::streams::{Change, Page, Scan, Stream, name, scan, streams, wanted};
-use crate::findings::{Findings, Spending, VerdictBasis, brief, measured};
+use super::streams::{Change, Page, Scan, Stream, intended_write, name, parse_scan, parse_streams};
+use crate::findings::{Findings, Spending, VerdictBasis, format_truncated, measurement};
 use crate::model::UnsuitableOperation;
 use crate::order::expect_some;
 use crate::{Budget, Check, CheckOptions};
@@ -34,7 +34,7 @@ pub(crate) fn check(
 ) -> Result<Check, UnsuitableOperation> {
     expect_some(operations, &["watch", "put", "delete", "scan"], "watch, put, delete or scan")?;
     expect_pages(operations)?;
-    let streams = streams(operations)?;
+    let streams = parse_streams(operations)?;
     let changes = Changes::new(&streams);
     let unsure = operations.iter().filter(|it| it.f == "delete" && has_unknown_revision(it));
     let mut judge = Judge {
@@ -62,24 +62,24 @@ pub(crate) fn check(
     let known = changes.all.len() as u64;
     let summary = format!(
         "{} and {} fit one history of revisions",
-        counted(known, "change"),
-        counted(scans, "scan")
+        format_count(known, "change"),
+        format_count(scans, "scan")
     );
     let compared = (known + scans).saturating_sub(1);
     let valid =
         VerdictBasis::new(compared, summary, "fewer than two changes or scans have a revision");
-    let measurements = vec![measured("scans", scans), measured("changes known", known)];
-    Ok(judge.findings.check("revisions", spent, valid, measurements))
+    let measurements = vec![measurement("scans", scans), measurement("changes known", known)];
+    Ok(judge.findings.into_check("revisions", spent, valid, measurements))
 }
 
 /// Refuses a scan of another form, which would otherwise be left out silently.
 fn expect_pages(operations: &[Operation]) -> Result<(), UnsuitableOperation> {
     let mut scans = operations.iter().filter(|it| it.f == "scan" && it.outcome == Outcome::Ok);
-    let Some(other) = scans.find(|it| scan(0, it).is_none()) else { return Ok(()) };
+    let Some(other) = scans.find(|it| parse_scan(0, it).is_none()) else { return Ok(()) };
     Err(UnsuitableOperation {
         index: other.invoke_index,
         expected: r#"scan {"prefix":"a"} with a list of pages such as {"revision":7,"entries":[{"revision":5,"key":"a","value":1}]}"#,
-        got: format!("{} -> {}", brief(&other.invoked), brief(&other.result)),
+        got: format!("{} -> {}", format_truncated(&other.invoked), format_truncated(&other.result)),
     })
 }
 
@@ -104,7 +104,7 @@ impl<'a> Judge<'a, '_> {
         // For each change a write that failed; none as soon as another write may have made it.
         let mut failed = FxHashMap::default();
         for (position, operation) in self.operations.iter().enumerate() {
-            let Some(change @ (_, Some(_))) = wanted(operation) else { continue };
+            let Some(change @ (_, Some(_))) = intended_write(operation) else { continue };
             let write = failed.entry(change).or_insert(Some(position));
             write.take_if(|_| operation.outcome != Outcome::Fail);
         }
@@ -239,7 +239,7 @@ impl<'a> Judge<'a, '_> {
 mod tests {
     use super::*;
     use crate::linearizable::Unlimited;
-    use crate::script::{judged, kinds, options, script, words};
+    use crate::script::{anomaly_kinds, check_script, explanations, options, parse_script};
 
     const WRITES: &str = r#"0 put ["a",1] -> {"revision":1} ; 0 put ["b",2] -> {"revision":2} ; 0 put ["a",3] -> {"revision":3}"#;
 
@@ -253,8 +253,8 @@ mod tests {
 
     #[track_caller]
     fn finds(more: &str, pages: &[String], expected: &[&str]) {
-        let check = judged(check, &format!("{WRITES} ; {more} -> [{}]", pages.join(",")));
-        assert_eq!(kinds(&check), expected, "{}", words(&check));
+        let check = check_script(check, &format!("{WRITES} ; {more} -> [{}]", pages.join(",")));
+        assert_eq!(anomaly_kinds(&check), expected, "{}", explanations(&check));
     }
 
     #[test]
@@ -312,6 +312,6 @@ mod tests {
 
     #[test]
     fn a_scan_without_pages_is_refused() {
-        assert!(check(&script("0 scan {} -> [1,2]"), &options(), &Unlimited).is_err());
+        assert!(check(&parse_script("0 scan {} -> [1,2]"), &options(), &Unlimited).is_err());
     }
 }

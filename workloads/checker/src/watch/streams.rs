@@ -3,7 +3,7 @@
 use history::{Operation, Outcome, Value};
 use rustc_hash::FxHashMap;
 
-use crate::findings::brief;
+use crate::findings::format_truncated;
 use crate::model::UnsuitableOperation;
 
 /// A change of a key, as an operation reported it.
@@ -112,14 +112,20 @@ const WATCH_FORM: &str = r#"watch {"prefix":"a","from":1} with a list of respons
 
 /// Parses the operations that tell of changes. The responses of a `poll` join the last watch of its
 /// process.
-pub(super) fn streams(operations: &[Operation]) -> Result<Vec<Stream<'_>>, UnsuitableOperation> {
+pub(super) fn parse_streams(
+    operations: &[Operation],
+) -> Result<Vec<Stream<'_>>, UnsuitableOperation> {
     let mut streams = Vec::new();
     let mut open: FxHashMap<u64, usize> = FxHashMap::default();
     for (position, operation) in operations.iter().enumerate() {
         let unsuitable = || UnsuitableOperation {
             index: operation.invoke_index,
             expected: WATCH_FORM,
-            got: format!("{} -> {}", brief(&operation.invoked), brief(&operation.result)),
+            got: format!(
+                "{} -> {}",
+                format_truncated(&operation.invoked),
+                format_truncated(&operation.result)
+            ),
         };
         match (operation.f.as_str(), operation.outcome) {
             ("watch", _) => {
@@ -134,12 +140,16 @@ pub(super) fn streams(operations: &[Operation]) -> Result<Vec<Stream<'_>>, Unsui
             }
             // The client may have lost responses.
             ("poll", _) => drop(open.remove(&operation.process)),
-            ("scan", Outcome::Ok) => streams.extend(scan(position, operation).map(Stream::Scan)),
+            ("scan", Outcome::Ok) => {
+                streams.extend(parse_scan(position, operation).map(Stream::Scan))
+            }
             (_, Outcome::Ok) => streams.extend(write(position, operation).map(Stream::Write)),
             _ => {}
         }
     }
-    if !operations.iter().any(|operation| matches!(wanted(operation), Some((_, Some(Value::Null)))))
+    if !operations
+        .iter()
+        .any(|operation| matches!(intended_write(operation), Some((_, Some(Value::Null)))))
     {
         streams.iter_mut().for_each(take_null_as_deletion);
     }
@@ -182,7 +192,7 @@ fn responses<'a>(position: usize, operation: &'a Operation) -> Option<Vec<Respon
 }
 
 /// None if the operation does not have the form of a scan.
-pub(super) fn scan<'a>(position: usize, operation: &'a Operation) -> Option<Scan<'a>> {
+pub(super) fn parse_scan<'a>(position: usize, operation: &'a Operation) -> Option<Scan<'a>> {
     let at = operation.invoked.get("at");
     let page = |value: &'a Value| {
         let revision = at.or(value.get("revision"))?.as_i64()?;
@@ -211,7 +221,7 @@ fn change(witness: usize, value: &Value) -> Option<Change<'_>> {
 }
 
 /// The key that an operation wants to change, and the new value; no value for a deletion.
-pub(super) fn wanted(operation: &Operation) -> Option<(&Value, Option<&Value>)> {
+pub(super) fn intended_write(operation: &Operation) -> Option<(&Value, Option<&Value>)> {
     match (operation.f.as_str(), operation.invoked.as_list()) {
         ("put", Some([key, value])) | ("read-put", Some([key, value, _])) => {
             Some((key, Some(value)))
@@ -222,7 +232,7 @@ pub(super) fn wanted(operation: &Operation) -> Option<(&Value, Option<&Value>)> 
 }
 
 fn write(witness: usize, operation: &Operation) -> Option<Change<'_>> {
-    let (key, value) = wanted(operation)?;
+    let (key, value) = intended_write(operation)?;
     let revision = operation.result.get("revision")?.as_i64()?;
     Some(Change {
         witness,
@@ -239,8 +249,17 @@ fn write(witness: usize, operation: &Operation) -> Option<Change<'_>> {
 pub(super) fn name(change: &Change<'_>) -> String {
     match change.value {
         Some(value) => {
-            format!("{} = {} at revision {}", brief(change.key), brief(value), change.revision)
+            format!(
+                "{} = {} at revision {}",
+                format_truncated(change.key),
+                format_truncated(value),
+                change.revision
+            )
         }
-        None => format!("the deletion of {} at revision {}", brief(change.key), change.revision),
+        None => format!(
+            "the deletion of {} at revision {}",
+            format_truncated(change.key),
+            change.revision
+        ),
     }
 }

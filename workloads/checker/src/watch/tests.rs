@@ -1,6 +1,6 @@
 use super::*;
 use crate::Verdict;
-use crate::script::{judged, kinds, words};
+use crate::script::{anomaly_kinds, check_script, explanations};
 
 /// A change of a key, such as `(5, "a", 1)`.
 fn event(revision: i64, key: &str, value: i64, more: &str) -> String {
@@ -25,14 +25,14 @@ fn all(process: u64, events: &[(i64, &str, i64)]) -> String {
 
 #[track_caller]
 fn valid(parts: &[String]) {
-    let check = judged(check, &parts.join(" ; "));
-    assert_eq!(check.verdict, Verdict::Valid, "{}", words(&check));
+    let check = check_script(check, &parts.join(" ; "));
+    assert_eq!(check.verdict, Verdict::Valid, "{}", explanations(&check));
 }
 
 #[track_caller]
 fn invalid(parts: &[String], kind: &str) {
-    let check = judged(check, &parts.join(" ; "));
-    assert_eq!(kinds(&check), [kind], "{}", words(&check));
+    let check = check_script(check, &parts.join(" ; "));
+    assert_eq!(anomaly_kinds(&check), [kind], "{}", explanations(&check));
 }
 
 #[test]
@@ -147,8 +147,9 @@ fn what_a_crashed_watch_delivered_counts() {
 #[test]
 fn a_left_out_change_is_explained() {
     let events = [(1, "a", 1), (2, "a", 2), (3, "a", 3)];
-    let check = judged(check, &[all(0, &events), all(1, &[events[0], events[2]])].join(" ; "));
-    let words = words(&check);
+    let check =
+        check_script(check, &[all(0, &events), all(1, &[events[0], events[2]])].join(" ; "));
+    let words = explanations(&check);
     assert!(words.contains(r#"B shows "a" = 2 at revision 2."#), "{words}");
     assert!(
         words.contains("A got changes up to revision 3, but did not get that change."),
@@ -171,10 +172,11 @@ fn polls_continue_the_last_watch_of_their_process() {
 #[test]
 fn a_change_to_null_is_a_deletion_unless_null_is_written() {
     let deletion = r#"0 delete "k" -> {"revision":4} ; 1 watch {"from":4} -> [{"events":[{"revision":4,"key":"k","value":null}]}]"#;
-    assert_eq!(judged(check, deletion).verdict, Verdict::Valid);
-    let both = judged(check, &format!(r#"0 put ["k",null] -> {{"revision":3}} ; {deletion}"#));
-    assert_eq!(kinds(&both), ["inconsistent-change"]);
-    assert!(words(&both).contains(r#""deleted":true"#), "{}", words(&both));
+    assert_eq!(check_script(check, deletion).verdict, Verdict::Valid);
+    let both =
+        check_script(check, &format!(r#"0 put ["k",null] -> {{"revision":3}} ; {deletion}"#));
+    assert_eq!(anomaly_kinds(&both), ["inconsistent-change"]);
+    assert!(explanations(&both).contains(r#""deleted":true"#), "{}", explanations(&both));
 }
 
 fn bookmark(revision: i64) -> String {
@@ -201,7 +203,7 @@ fn a_watch_begins_at_its_first_bookmark_at_the_latest() {
     valid(&with(&[bookmark(2), response(&[(3, "a", 2)])]));
     invalid(&with(&[bookmark(2), bookmark(4)]), "bookmarkable");
     invalid(&with(&[bookmark(1), response(&[(3, "a", 2)])]), "reliable");
-    assert_eq!(judged(check, &with(&[bookmark(4)]).join(" ; ")).verdict, Verdict::Unknown);
+    assert_eq!(check_script(check, &with(&[bookmark(4)]).join(" ; ")).verdict, Verdict::Unknown);
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::io::BufRead;
 
-use crate::source::{EVENT_BYTES_MAX, ReadError, quoted, too_long};
+use crate::source::{EVENT_BYTES_MAX, ReadError, quoted_excerpt, too_long};
 
 /// A source with one byte of lookahead.
 pub(super) struct Bytes<'a> {
@@ -22,17 +22,17 @@ impl<'a> Bytes<'a> {
     }
 
     /// Marks the beginning of an event.
-    pub(super) fn begin(&mut self) {
+    pub(super) fn begin_event(&mut self) {
         self.taken = 0;
     }
 
     /// Number of bytes since the beginning of the event.
-    pub(super) fn taken(&self) -> usize {
+    pub(super) fn event_length(&self) -> usize {
         self.taken
     }
 
     /// The line and column of the next byte, counted from 1.
-    pub(super) fn place(&self) -> (u64, usize) {
+    pub(super) fn line_and_column(&self) -> (u64, usize) {
         (self.line, self.column)
     }
 
@@ -61,7 +61,7 @@ impl<'a> Bytes<'a> {
     }
 
     /// The byte after the one returned by `peek`. None at the end.
-    pub(super) fn second(&mut self) -> Result<Option<u8>, ReadError> {
+    pub(super) fn peek_second(&mut self) -> Result<Option<u8>, ReadError> {
         if self.peek()?.is_some() && self.next + 1 == self.buffer.len() {
             self.extend()?;
         }
@@ -100,30 +100,30 @@ impl<'a> Bytes<'a> {
                 self.bump();
                 Ok(byte)
             }
-            None => Err(self.truncated()),
+            None => Err(self.truncated_error()),
         }
     }
 
     /// The error of a source that ends too early.
-    pub(super) fn truncated(&self) -> ReadError {
+    pub(super) fn truncated_error(&self) -> ReadError {
         ReadError::Truncated { line: self.line, column: self.column }
     }
 
     /// An error at the position of the next byte.
-    pub(super) fn malformed(&self, expected: String, got: String) -> ReadError {
+    pub(super) fn malformed_error(&self, expected: String, got: String) -> ReadError {
         ReadError::Malformed { line: self.line, column: self.column, expected, got }
     }
 
     /// An error at the position of the next byte, with a quotation of the source.
-    pub(super) fn unexpected(&mut self, expected: &str) -> ReadError {
+    pub(super) fn unexpected_error(&mut self, expected: &str) -> ReadError {
         match self.peek().and_then(|byte| self.extend().map(|()| byte)) {
             Err(error) => error,
-            Ok(None) => self.truncated(),
+            Ok(None) => self.truncated_error(),
             Ok(Some(_)) => {
                 let rest = &self.buffer[self.next..];
                 let end = rest.iter().position(|&byte| byte == b'\n').unwrap_or(rest.len());
-                let got = format!("`{}`", quoted(&rest[..end.max(1)]).trim_end());
-                self.malformed(expected.to_owned(), got)
+                let got = format!("`{}`", quoted_excerpt(&rest[..end.max(1)]).trim_end());
+                self.malformed_error(expected.to_owned(), got)
             }
         }
     }

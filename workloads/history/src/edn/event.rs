@@ -6,12 +6,12 @@ use smol_str::SmolStr;
 
 use super::bytes::Bytes;
 use super::value::ValueReader;
-use crate::clients::{Clients, number};
+use crate::clients::{Clients, client_number};
 use crate::fields::text;
 use crate::names::Names;
 use crate::source::{ReadError, TruncatedTail};
 use crate::times::Times;
-use crate::unread::{Known, Others, Unread, hint, usual};
+use crate::unread::{Known, Others, Unread, canonical_field, missing_field_hint};
 use crate::{Event, EventKind, Value};
 
 /// Example of an event, for errors.
@@ -83,7 +83,7 @@ impl<'a> EdnReader<'a> {
 
     /// The current line.
     pub fn line(&self) -> u64 {
-        self.reader.bytes.place().0
+        self.reader.bytes.line_and_column().0
     }
 
     /// The line of the last event, if it was truncated and therefore left out.
@@ -94,9 +94,9 @@ impl<'a> EdnReader<'a> {
     /// The next event. None at the end.
     fn event(&mut self) -> Result<Option<Event>, ReadError> {
         loop {
-            self.reader.bytes.begin();
+            self.reader.bytes.begin_event();
             match self.reader.skip_blank(0)? {
-                None if self.closing.is_some() => return Err(self.reader.bytes.truncated()),
+                None if self.closing.is_some() => return Err(self.reader.bytes.truncated_error()),
                 None => return Ok(None),
                 Some(b'[') if self.closing.is_none() => self.enter(b']'),
                 Some(b'(') if self.closing.is_none() => self.enter(b')'),
@@ -105,16 +105,16 @@ impl<'a> EdnReader<'a> {
                     self.closing = None;
                 }
                 Some(b'#') => {
-                    self.reader.tag()?;
+                    self.reader.parse_tag()?;
                 }
                 Some(b'{') => {
-                    let place = self.reader.bytes.place();
+                    let place = self.reader.bytes.line_and_column();
                     let fields = self.fields()?;
                     if let Some(event) = self.finish(fields, place)? {
                         return Ok(Some(event));
                     }
                 }
-                Some(_) => return Err(self.reader.bytes.unexpected(EXPECTED)),
+                Some(_) => return Err(self.reader.bytes.unexpected_error(EXPECTED)),
             }
         }
     }
@@ -130,19 +130,22 @@ impl<'a> EdnReader<'a> {
         self.reader.bytes.bump();
         loop {
             match self.reader.skip_blank(0)? {
-                None => return Err(self.reader.bytes.truncated()),
+                None => return Err(self.reader.bytes.truncated_error()),
                 Some(b'}') => {
                     self.reader.bytes.bump();
                     return Ok(fields);
                 }
                 Some(_) => {}
             }
-            let name = self.reader.value(1)?;
+            let name = self.reader.parse_value(1)?;
             if self.reader.skip_blank(0)? == Some(b'}') {
-                return Err(self.reader.bytes.unexpected("a value for the last key of the map"));
+                return Err(self
+                    .reader
+                    .bytes
+                    .unexpected_error("a value for the last key of the map"));
             }
             let names = std::mem::take(&mut self.names);
-            let (usual, is_renamed) = names.field(name.as_str().unwrap_or_default());
+            let (usual, is_renamed) = names.canonical_field(name.as_str().unwrap_or_default());
             let is_taken = !is_renamed && fields.renamed.iter().any(|name| name == usual);
             let read = if is_renamed {
                 self.renamed_field(&mut fields, usual)
@@ -166,7 +169,7 @@ impl<'a> EdnReader<'a> {
 
     fn field(&mut self, fields: &mut Fields, name: &str) -> Result<(), ReadError> {
         let bytes = &self.reader.bytes;
-        let (line, column) = bytes.place();
+        let (line, column) = bytes.line_and_column();
         let malformed = |expected: &str, got: &Value| ReadError::Malformed {
             line,
             column,
@@ -177,14 +180,14 @@ impl<'a> EdnReader<'a> {
             return self.value_field(fields);
         }
         let is_string = self.reader.skip_blank(1)? == Some(b'"');
-        let value = self.reader.value(1)?;
+        let value = self.reader.parse_value(1)?;
         match name {
             // Jepsen writes -1 for an unknown index. One that is too large for JSON lines is also
             // treated as unknown.
             "index" => fields.index = value.as_i64().and_then(|it| u64::try_from(it).ok()),
             "time" => fields.time = Some(value),
             "process" => {
-                fields.process = Some(match (number(&value), value) {
+                fields.process = Some(match (client_number(&value), value) {
                     (Some(process), _) => Who::Number(process),
                     (None, Value::Text(name)) if is_string => Who::Name(name),
                     (None, Value::Text(name)) => Who::Name(format!(":{name}").into()),
@@ -201,7 +204,7 @@ impl<'a> EdnReader<'a> {
             "key" if !fields.tuple => fields.key = Some(value),
             "error" if !value.is_null() => fields.error = Some(text(value)),
             "node" if !value.is_null() => fields.node = Some(text(value)),
-            name if usual(name).is_some() => fields.others.push((name.into(), value)),
+            name if canonical_field(name).is_some() => fields.others.push((name.into(), value)),
             _ => {}
         }
         Ok(())
@@ -212,13 +215,13 @@ impl<'a> EdnReader<'a> {
         let mut tuple = false;
         // Sets, characters and the like also begin with `#`, but are no tags.
         while self.reader.skip_blank(1)? == Some(b'#')
-            && self.reader.bytes.second()?.is_some_and(|byte| byte.is_ascii_alphabetic())
+            && self.reader.bytes.peek_second()?.is_some_and(|byte| byte.is_ascii_alphabetic())
         {
-            let tag = self.reader.tag()?;
+            let tag = self.reader.parse_tag()?;
             let name = tag.rsplit(['.', '/']).next().unwrap_or_default();
             tuple |= matches!(name, "Tuple" | "MapEntry" | "tuple");
         }
-        let value = self.reader.value(1)?;
+        let value = self.reader.parse_value(1)?;
         fields.has_value = !value.is_null();
         let entry = |name: &[&str]| name.iter().find_map(|name| value.get(name)).cloned();
         let pair = match value.as_list() {
@@ -250,11 +253,14 @@ impl<'a> EdnReader<'a> {
             // Notes of the generator.
             Some("log" | "sleep") => return Ok(None),
             Some(name) => {
-                EventKind::named(name).ok_or_else(|| malformed(format!("the type :{name}")))?
+                EventKind::from_name(name).ok_or_else(|| malformed(format!("the type :{name}")))?
             }
             None => {
                 let others = fields.others.iter().map(|(name, value)| (name.as_str(), value));
-                return Err(malformed(format!("a map without :type{}", hint("type", others))));
+                return Err(malformed(format!(
+                    "a map without :type{}",
+                    missing_field_hint("type", others)
+                )));
             }
         };
         // Hand-written histories of transactions omit the fields that never change.
@@ -268,11 +274,11 @@ impl<'a> EdnReader<'a> {
             };
         }
         let process = match fields.process {
-            Some(Who::Number(number)) => self.clients.numbered(number),
-            Some(Who::Name(name)) => self.clients.source(&name, kind, &f),
+            Some(Who::Number(number)) => self.clients.numbered_process(number),
+            Some(Who::Name(name)) => self.clients.named_process(&name, kind, &f),
             None => {
                 self.without_process += 1;
-                self.clients.numbered(0)
+                self.clients.numbered_process(0)
             }
         };
         let (has_value, has_key) = (fields.has_value, fields.key.is_some());

@@ -17,8 +17,8 @@ pub(crate) fn value_of_text(
     column: usize,
 ) -> Result<(Value, &str), ReadError> {
     let mut reader = ValueReader::new(Bytes::new(Box::new(text.as_bytes()), line, column));
-    let value = reader.value(0)?;
-    Ok((value, text.get(reader.bytes.taken()..).unwrap_or_default()))
+    let value = reader.parse_value(0)?;
+    Ok((value, text.get(reader.bytes.event_length()..).unwrap_or_default()))
 }
 
 /// Parses one form after the other.
@@ -42,7 +42,7 @@ impl<'a> ValueReader<'a> {
     /// Whether the next value is `nil`.
     pub(super) fn is_nil(&mut self) -> Result<bool, ReadError> {
         // No other value begins so, except for symbols, which fields do not have.
-        Ok(self.bytes.peek()? == Some(b'n') && self.bytes.second()? == Some(b'i'))
+        Ok(self.bytes.peek()? == Some(b'n') && self.bytes.peek_second()? == Some(b'i'))
     }
 
     /// Skips whitespace, commas, comments and discarded forms. Returns the next byte.
@@ -63,22 +63,22 @@ impl<'a> ValueReader<'a> {
 
     /// At a `#`: skips `#_ form`, or leaves everything after the `#` to `dispatch`.
     fn skip_discarded(&mut self, depth: usize) -> Result<bool, ReadError> {
-        if self.bytes.second()? != Some(b'_') {
+        if self.bytes.peek_second()? != Some(b'_') {
             return Ok(false);
         }
         self.bytes.bump();
         self.bytes.bump();
-        self.value(depth + 1)?;
+        self.parse_value(depth + 1)?;
         Ok(true)
     }
 
     /// Parses the next form, which must exist.
-    pub(super) fn value(&mut self, depth: usize) -> Result<Value, ReadError> {
+    pub(super) fn parse_value(&mut self, depth: usize) -> Result<Value, ReadError> {
         if depth > DEPTH_MAX {
             let expected = format!("at most {DEPTH_MAX} forms inside of each other");
-            return Err(self.bytes.malformed(expected, "one more".to_owned()));
+            return Err(self.bytes.malformed_error(expected, "one more".to_owned()));
         }
-        let Some(byte) = self.skip_blank(depth)? else { return Err(self.bytes.truncated()) };
+        let Some(byte) = self.skip_blank(depth)? else { return Err(self.bytes.truncated_error()) };
         match byte {
             b'"' => self.string(),
             b'[' => self.list(b']', depth),
@@ -89,14 +89,14 @@ impl<'a> ValueReader<'a> {
             // Metadata, which is ignored, and quotes of any kind.
             b'^' => {
                 self.bytes.bump();
-                self.value(depth + 1)?;
-                self.value(depth + 1)
+                self.parse_value(depth + 1)?;
+                self.parse_value(depth + 1)
             }
             b'\'' | b'`' | b'~' | b'@' => {
                 self.bytes.bump();
-                self.value(depth + 1)
+                self.parse_value(depth + 1)
             }
-            b')' | b']' | b'}' => Err(self.bytes.unexpected("a value")),
+            b')' | b']' | b'}' => Err(self.bytes.unexpected_error("a value")),
             _ => self.atom(),
         }
     }
@@ -111,12 +111,12 @@ impl<'a> ValueReader<'a> {
         let mut elements = Vec::new();
         loop {
             match self.skip_blank(depth)? {
-                None => return Err(self.bytes.truncated()),
+                None => return Err(self.bytes.truncated_error()),
                 Some(byte) if byte == end => {
                     self.bytes.bump();
                     return Ok(elements);
                 }
-                Some(_) => elements.push(self.value(depth + 1)?),
+                Some(_) => elements.push(self.parse_value(depth + 1)?),
             }
         }
     }
@@ -126,17 +126,19 @@ impl<'a> ValueReader<'a> {
         let mut entries = Vec::new();
         loop {
             match self.skip_blank(depth)? {
-                None => return Err(self.bytes.truncated()),
+                None => return Err(self.bytes.truncated_error()),
                 Some(b'}') => {
                     self.bytes.bump();
                     return Ok(Value::map(entries));
                 }
                 Some(_) => {
-                    let key = self.value(depth + 1)?;
+                    let key = self.parse_value(depth + 1)?;
                     if self.skip_blank(depth)? == Some(b'}') {
-                        return Err(self.bytes.unexpected("a value for the last key of the map"));
+                        return Err(self
+                            .bytes
+                            .unexpected_error("a value for the last key of the map"));
                     }
-                    entries.push((key, self.value(depth + 1)?));
+                    entries.push((key, self.parse_value(depth + 1)?));
                 }
             }
         }
@@ -144,7 +146,7 @@ impl<'a> ValueReader<'a> {
 
     /// Parses a form that begins with `#`.
     fn dispatch(&mut self, depth: usize) -> Result<Value, ReadError> {
-        match self.bytes.second()? {
+        match self.bytes.peek_second()? {
             Some(b'{') => {
                 self.bytes.bump();
                 let mut elements = self.elements(b'}', depth)?;
@@ -164,22 +166,22 @@ impl<'a> ValueReader<'a> {
             Some(b'\'') => {
                 self.bytes.bump();
                 self.bytes.bump();
-                self.value(depth + 1)
+                self.parse_value(depth + 1)
             }
             _ => {
-                self.tag()?;
-                self.value(depth + 1)
+                self.parse_tag()?;
+                self.parse_value(depth + 1)
             }
         }
     }
 
     /// Parses the name of a tag; at its `#`.
-    pub(super) fn tag(&mut self) -> Result<SmolStr, ReadError> {
+    pub(super) fn parse_tag(&mut self) -> Result<SmolStr, ReadError> {
         self.bytes.bump();
         let is_name = |byte: u8| byte.is_ascii_alphabetic() || byte == b'_';
         match self.bytes.peek()? {
             Some(byte) if is_name(byte) => self.name(),
-            _ => Err(self.bytes.unexpected("the name of a tag")),
+            _ => Err(self.bytes.unexpected_error("the name of a tag")),
         }
     }
 
@@ -202,9 +204,9 @@ impl<'a> ValueReader<'a> {
     fn text_of_token(&self, from: usize) -> Result<SmolStr, ReadError> {
         match std::str::from_utf8(&self.token[from..]) {
             Ok(text) => Ok(text.into()),
-            Err(_) => {
-                Err(self.bytes.malformed("text in UTF-8".to_owned(), "other bytes".to_owned()))
-            }
+            Err(_) => Err(self
+                .bytes
+                .malformed_error("text in UTF-8".to_owned(), "other bytes".to_owned())),
         }
     }
 
@@ -256,9 +258,9 @@ impl<'a> ValueReader<'a> {
         match decimal.parse::<f64>() {
             Ok(number) if number.is_finite() => Ok(Value::Float(Float(number))),
             Ok(_) => Ok(Value::from(decimal)),
-            Err(_) => {
-                Err(self.bytes.malformed("a value".to_owned(), format!("the number `{text}`")))
-            }
+            Err(_) => Err(self
+                .bytes
+                .malformed_error("a value".to_owned(), format!("the number `{text}`"))),
         }
     }
 
@@ -328,7 +330,7 @@ impl<'a> ValueReader<'a> {
                 let got = format!("`\\{}`", other.escape_ascii());
                 return Err(self
                     .bytes
-                    .malformed("an escape such as \\n or \\u0041".to_owned(), got));
+                    .malformed_error("an escape such as \\n or \\u0041".to_owned(), got));
             }
         };
         self.token.extend_from_slice(character.encode_utf8(&mut [0; 4]).as_bytes());
@@ -340,7 +342,7 @@ impl<'a> ValueReader<'a> {
         let first = self.code_unit()?;
         let mut units = vec![first];
         let is_high = (0xd800..0xdc00).contains(&first);
-        if is_high && self.bytes.peek()? == Some(b'\\') && self.bytes.second()? == Some(b'u') {
+        if is_high && self.bytes.peek()? == Some(b'\\') && self.bytes.peek_second()? == Some(b'u') {
             self.bytes.bump();
             self.bytes.bump();
             units.push(self.code_unit()?);
@@ -354,7 +356,7 @@ impl<'a> ValueReader<'a> {
         for _ in 0..4 {
             match self.bytes.peek()?.and_then(|byte| (byte as char).to_digit(16)) {
                 Some(digit) => code = code * 16 + digit as u16,
-                None => return Err(self.bytes.unexpected("four hexadecimal digits")),
+                None => return Err(self.bytes.unexpected_error("four hexadecimal digits")),
             }
             self.bytes.bump();
         }

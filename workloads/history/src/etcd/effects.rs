@@ -30,14 +30,14 @@ pub(super) struct Effects<'r> {
 
 impl Effect<'_> {
     /// Whether it may have made a revision.
-    pub(super) fn changes(&self) -> bool {
+    pub(super) fn may_make_revision(&self) -> bool {
         !matches!(self, Effect::Read(..) | Effect::Delete(_, Some(false)))
     }
 }
 
 /// The effects of all requests. A request of an unknown type is an error, because it may have changed
 /// any key.
-pub(super) fn of(report: &Report) -> Result<Vec<Effects<'_>>, ReadError> {
+pub(super) fn effects_of(report: &Report) -> Result<Vec<Effects<'_>>, ReadError> {
     let mut leased: FxHashMap<i64, Vec<&SmolStr>> = FxHashMap::default();
     for txn in report.calls.iter().filter_map(|(_, call)| call.input.txn.as_ref()) {
         for step in
@@ -99,7 +99,7 @@ fn of_call<'r>(
                 response.failure
             } else {
                 let changes = |steps: &'r [Step]| {
-                    steps.iter().map(|step| part(step, None)).filter(Effect::changes)
+                    steps.iter().map(|step| part(step, None)).filter(Effect::may_make_revision)
                 };
                 effects.parts.extend(changes(on_success).chain(changes(on_failure)));
                 changes(on_failure).next().is_some()

@@ -20,7 +20,7 @@ use std::vec;
 use rustc_hash::FxHashMap;
 use smol_str::SmolStr;
 
-use crate::plural::{count, counted};
+use crate::plural::{count, format_count};
 use crate::source::ReadError;
 use crate::spans::{self, Span};
 use crate::unpack::Source;
@@ -79,7 +79,7 @@ impl<'a> EtcdReader<'a> {
 
     fn read(&mut self, source: Source<'_>) -> Result<Vec<Event>, ReadError> {
         let report = report::read(source)?;
-        let all = effects::of(&report)?;
+        let all = effects::effects_of(&report)?;
         let clients = report.calls.iter().map(|(_, call)| u64::from(call.client_id) + 1);
         let mut translation =
             Translation { free: clients.max().unwrap_or(0), ..Translation::default() };
@@ -94,7 +94,7 @@ impl<'a> EtcdReader<'a> {
             );
         }
         if translation.split > 0 {
-            let requests = counted(translation.split, "request");
+            let requests = format_count(translation.split, "request");
             self.notes.push(format!(
                 "{requests} with several steps or keys: each step is checked by itself, so their \
                  atomicity is not checked"
@@ -104,7 +104,7 @@ impl<'a> EtcdReader<'a> {
         for (what, number) in &translation.left_out {
             self.notes.push(format!("not checked: {what} ({})", count(*number as u64)));
         }
-        spans::events(translation.spans)
+        spans::to_events(translation.spans)
     }
 }
 

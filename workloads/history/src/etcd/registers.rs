@@ -80,7 +80,8 @@ fn read(key: &str, result: Value) -> Part {
 
 /// Refuses the requests of only some clients: their reads would look like anomalies.
 fn expect_all_writers(all: &[Effects<'_>], translation: &mut Translation) -> Result<(), ReadError> {
-    let writes = all.iter().filter(|effects| effects.parts.iter().any(Effect::changes)).count();
+    let writes =
+        all.iter().filter(|effects| effects.parts.iter().any(Effect::may_make_revision)).count();
     let latest = all.iter().map(|effects| effects.call.output.revision).max().unwrap_or(0);
     // An empty store has revision 1.
     if latest <= writes as i64 + 1 {

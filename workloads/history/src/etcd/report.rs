@@ -259,6 +259,6 @@ pub(super) fn read(mut source: Source<'_>) -> Result<Report, ReadError> {
             Some(_) => serde_json::from_slice(text).map(|watch| report.watches.push((line, watch))),
             None => serde_json::from_slice(text).map(|call| report.calls.push((line, call))),
         });
-        read.map_err(|error| malformed(crate::jsonl::problem(&error)))?;
+        read.map_err(|error| malformed(crate::jsonl::message_without_position(&error)))?;
     }
 }

@@ -17,7 +17,7 @@ pub(super) fn translate(
         let revision = effects.call.output.revision;
         // The changes of a transaction share the revision of the first.
         let mut is_first = true;
-        let changes = effects.parts.iter().any(Effect::changes);
+        let changes = effects.parts.iter().any(Effect::may_make_revision);
         let mut parts = Vec::new();
         for effect in &effects.parts {
             let (f, argument) = match *effect {

@@ -2,7 +2,7 @@
 
 use smol_str::SmolStr;
 
-use crate::plural::counted;
+use crate::plural::format_count;
 use crate::{Operation, Value};
 
 /// Functions whose completion repeats the argument, if it has a value.
@@ -54,7 +54,7 @@ impl Answers {
         Some(format!(
             "{} did not repeat the value of the invocation, which is taken as the right one (first: \
             {f} {asked} of event {index}, answered with {told})",
-            counted(self.others, "completion")
+            format_count(self.others, "completion")
         ))
     }
 }
@@ -68,7 +68,7 @@ fn steps(value: &Value) -> Option<&[Value]> {
 
 fn check_steps(asked: &[Value], told: &[Value]) -> Result<(), String> {
     if asked.len() != told.len() {
-        let steps = counted(asked.len() as u64, "step");
+        let steps = format_count(asked.len() as u64, "step");
         return Err(format!("{steps} invoked, {} answered", told.len()));
     }
     match asked.iter().zip(told).find(|(asked, told)| !fits(asked, told)) {

@@ -19,7 +19,7 @@ mod tests;
 use rustc_hash::FxHashSet;
 use thiserror::Error;
 
-use super::plural::counted;
+use super::plural::format_count;
 use super::times::rescale;
 use super::{
     Event, EventKind, EventReader, HistoryError, Operation, Pairing, ProcessReuse, ReadError, Value,
@@ -27,7 +27,7 @@ use super::{
 use answers::Answers;
 pub use order::EventOrder;
 use order::Indexes;
-pub use stream::{StreamPart, examine};
+pub use stream::{StreamPart, check_stream_part};
 
 /// Options for collecting operations.
 #[derive(Debug, Clone, Copy)]
@@ -263,13 +263,13 @@ impl Collector {
         if renamed > 0 {
             notes.push(format!(
                 "{} continued after an info; later operations are assigned to new processes",
-                counted(renamed, "process")
+                format_count(renamed, "process")
             ));
         }
         if self.completions_alone > 0 {
             notes.push(format!(
                 "{} without an invocation: which operations overlapped is unknown",
-                counted(self.completions_alone, "completion")
+                format_count(self.completions_alone, "completion")
             ));
         }
         if let Some(index) = self.answers.without_argument() {
@@ -280,10 +280,13 @@ impl Collector {
         let mut operations = self.pairing.finish();
         if self.completions_alone == 0 {
             let order = self.options.order;
-            notes.extend(order::arrange(&mut operations, &self.indexes, is_timed, order)?);
+            notes.extend(order::sort_events(&mut operations, &self.indexes, is_timed, order)?);
         }
-        notes.extend(pairs::split(&mut operations));
-        notes.splice(position..position, stored::adopt(&mut operations).or(other_answers));
+        notes.extend(pairs::split_key_value_pairs(&mut operations));
+        notes.splice(
+            position..position,
+            stored::adopt_completion_values(&mut operations).or(other_answers),
+        );
         notes.extend(pairs::note_of_types(&operations));
         Ok(operations)
     }

@@ -18,7 +18,7 @@ use rustc_hash::FxHashMap;
 
 use super::RecordingError;
 use crate::moments::duration;
-use crate::plural::counted;
+use crate::plural::format_count;
 use crate::{EventKind, Operation};
 
 /// The order of the events of a history.
@@ -79,7 +79,7 @@ struct Moment {
 
 /// Puts the events of the operations in order. Returns a note if that is not the order of the
 /// lines, or may not be the right one.
-pub(super) fn arrange(
+pub(super) fn sort_events(
     operations: &mut [Operation],
     indexes: &Indexes,
     is_timed: bool,
@@ -113,7 +113,7 @@ pub(super) fn arrange(
             return Ok(Some(format!(
                 "times go back {}, by up to {}: the order of the lines counts (--order times \
                 changes that)",
-                counted(steps.count, "time"),
+                format_count(steps.count, "time"),
                 duration(steps.most)
             )));
         }
@@ -130,7 +130,7 @@ pub(super) fn arrange(
     Ok((order == EventOrder::Detect).then(|| {
         format!(
             "times go back {}, {why}: the events are ordered by time (--order lines changes that)",
-            counted(steps.count, "time")
+            format_count(steps.count, "time")
         )
     }))
 }

@@ -8,7 +8,7 @@ use rustc_hash::FxHashSet;
 use crate::{Operation, Outcome, Value};
 
 /// Splits the values of all operations into key and value, if each is such a pair. Returns a note.
-pub(super) fn split(operations: &mut [Operation]) -> Option<String> {
+pub(super) fn split_key_value_pairs(operations: &mut [Operation]) -> Option<String> {
     let (mut asks, mut changes) = (false, false);
     for operation in operations.iter() {
         let (key, value) = pair(&operation.invoked).filter(|_| operation.key.is_none())?;

@@ -2,12 +2,12 @@
 
 use rustc_hash::FxHashSet;
 
-use crate::plural::counted;
+use crate::plural::format_count;
 use crate::{Operation, Outcome, Value};
 
 /// Takes the values of such writes from their completions, as Knossos does, if reads return a completion's value that
 /// no client sent, and never the value of its invocation. Returns a note.
-pub(super) fn adopt(operations: &mut [Operation]) -> Option<String> {
+pub(super) fn adopt_completion_values(operations: &mut [Operation]) -> Option<String> {
     let changed = || operations.iter().filter(|operation| is_changed(operation));
     changed().next()?;
     let reads = operations.iter().filter(|it| it.f == "read" && it.outcome == Outcome::Ok);
@@ -20,7 +20,7 @@ pub(super) fn adopt(operations: &mut [Operation]) -> Option<String> {
     if !changed().any(is_stored) || changed().any(|it| read.contains(&(&it.key, &it.invoked))) {
         return None;
     }
-    let writes = counted(changed().count() as u64, "write");
+    let writes = format_count(changed().count() as u64, "write");
     for write in operations.iter_mut().filter(|operation| is_changed(operation)) {
         write.invoked = write.result.clone();
     }
@@ -47,7 +47,7 @@ mod tests {
     fn taken(text: &str) -> Option<u64> {
         let mut operations = operations(&notation::parse(text).unwrap()).unwrap();
         operations[0].result = Value::from(7_u64);
-        adopt(&mut operations);
+        adopt_completion_values(&mut operations);
         operations[0].invoked.as_u64()
     }
 

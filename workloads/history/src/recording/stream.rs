@@ -3,7 +3,7 @@
 use rustc_hash::FxHashSet;
 
 use super::{Collector, EventOrder, RecordingError, RecordingOptions, order, pairs};
-use crate::plural::counted;
+use crate::plural::format_count;
 use crate::{Event, EventKind, Operation, Process, ProcessReuse};
 
 /// The operations in a part of a stream.
@@ -19,7 +19,10 @@ pub struct StreamPart {
 
 /// Looks for the mistakes that [`record`](super::record) refuses or repairs, in consecutive events
 /// whose indexes ascend. The part may begin while operations are open.
-pub fn examine(events: &[Event], order: EventOrder) -> Result<StreamPart, RecordingError> {
+pub fn check_stream_part(
+    events: &[Event],
+    order: EventOrder,
+) -> Result<StreamPart, RecordingError> {
     let options = RecordingOptions { reuse: ProcessReuse::Rename, order, completions_alone: false };
     let mut collector = Collector::new(options);
     let (mut seen, mut begun_before) = (FxHashSet::default(), 0_u64);
@@ -36,15 +39,15 @@ pub fn examine(events: &[Event], order: EventOrder) -> Result<StreamPart, Record
     }
     let operations = collector.pairing.finish();
     let mut repaired = operations.clone();
-    if pairs::split(&mut repaired).is_some() {
+    if pairs::split_key_value_pairs(&mut repaired).is_some() {
         return Err(RecordingError::PairsInStream);
     }
     let is_timed = events.iter().skip(1).all(|event| event.time > 0);
-    let of_order = order::arrange(&mut repaired, &collector.indexes, is_timed, order)?;
+    let of_order = order::sort_events(&mut repaired, &collector.indexes, is_timed, order)?;
     let is_out_of_order = repaired != operations;
     let mut notes = Vec::from_iter(of_order.filter(|_| !is_out_of_order));
     if begun_before > 0 {
-        let completions = counted(begun_before, "completion");
+        let completions = format_count(begun_before, "completion");
         notes.push(format!("the stream lacks the invocations of its first {completions}"));
     }
     notes.extend(collector.answers.note());

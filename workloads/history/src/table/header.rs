@@ -3,7 +3,7 @@
 use smol_str::SmolStr;
 
 use crate::names::Names;
-use crate::unread::usual;
+use crate::unread::canonical_field;
 
 /// The signs between cells.
 const DELIMITERS: [u8; 4] = [b',', b'\t', b';', b'|'];
@@ -49,7 +49,7 @@ pub(super) struct Header {
 
 /// The delimiter of a line that has the names of at least three columns, and the number of those
 /// that are known.
-pub(crate) fn delimiter(line: &str) -> Option<(u8, usize)> {
+pub(crate) fn detect_delimiter(line: &str) -> Option<(u8, usize)> {
     let is_name = |cell: &&str| {
         cell.chars().all(|sign| sign.is_alphanumeric() || "_-.:()[]#/ ".contains(sign))
     };
@@ -82,7 +82,7 @@ fn field(name: &str) -> Option<(&'static str, bool)> {
         return Some((field, true));
     }
     let other = OTHERS.iter().find(|(_, others)| others.contains(&name.as_str()));
-    other.map(|(field, _)| *field).or_else(|| usual(&name)).map(|field| (field, false))
+    other.map(|(field, _)| *field).or_else(|| canonical_field(&name)).map(|field| (field, false))
 }
 
 impl Header {

@@ -17,15 +17,15 @@ use std::vec;
 
 use smol_str::SmolStr;
 
-use crate::clients::{Clients, number};
+use crate::clients::{Clients, client_number};
 use crate::names::Names;
-use crate::source::{ReadError, quoted};
+use crate::source::{ReadError, quoted_excerpt};
 use crate::spans::{self, Span};
 use crate::times::{Times, rescale};
 use crate::unpack::Source;
 use crate::{Event, EventKind, Process, Value};
 use header::Header;
-pub(super) use header::delimiter;
+pub(super) use header::detect_delimiter;
 use outcomes::is_no_error;
 use rows::{Row, Rows};
 use spellings::{Spellings, is_marker};
@@ -159,7 +159,7 @@ impl<'a> TableReader<'a> {
             event.value = result;
         }
         event.time = cells.time("time", &mut self.times)?.unwrap_or(0);
-        event.index = number(&cells.value("index")?).unwrap_or(self.position);
+        event.index = client_number(&cells.value("index")?).unwrap_or(self.position);
         self.position = event.index.saturating_add(1);
         Ok(event)
     }
@@ -179,7 +179,7 @@ impl<'a> TableReader<'a> {
             }
             spans.push(span);
         }
-        spans::events(spans)
+        spans::to_events(spans)
     }
 
     fn span(&mut self, row: &Row, header: &Header) -> Result<Span, ReadError> {
@@ -208,7 +208,7 @@ impl<'a> TableReader<'a> {
             None => Process::Client(row.line),
         };
         let mut time = |field| {
-            let got = || format!("`{}`", quoted(cells.text(field).as_bytes()));
+            let got = || format!("`{}`", quoted_excerpt(cells.text(field).as_bytes()));
             let time = cells.time(field, &mut self.times)?;
             time.ok_or_else(|| row.malformed(&format!("a time as `{field}`"), got()))
         };
@@ -247,13 +247,13 @@ impl Cells<'_> {
     }
 
     fn unfit(&self, field: &str, expected: &str) -> ReadError {
-        let got = format!("`{}`", quoted(self.text(field).as_bytes()));
+        let got = format!("`{}`", quoted_excerpt(self.text(field).as_bytes()));
         self.row.malformed(&format!("{expected} as `{field}`"), got)
     }
 
     /// An error for a cell that may have several meanings.
     fn unclear(&self, field: &str, expected: &str, hint: &str) -> ReadError {
-        let got = format!("`{}`\n{hint}", quoted(self.text(field).as_bytes()));
+        let got = format!("`{}`\n{hint}", quoted_excerpt(self.text(field).as_bytes()));
         self.row.malformed(&format!("{expected} as `{field}`"), got)
     }
 
@@ -272,15 +272,15 @@ impl Cells<'_> {
             "error" | "node" if self.text(field).starts_with(['[', '{', '(']) => {
                 Ok(self.text(field).into())
             }
-            _ => rows::value(self.text(field)).ok_or_else(|| self.unfit(field, "JSON or EDN")),
+            _ => rows::parse_cell(self.text(field)).ok_or_else(|| self.unfit(field, "JSON or EDN")),
         }
     }
 
     fn process(&self, kind: EventKind, clients: &mut Clients) -> Result<Process, ReadError> {
         let process = self.value("process")?;
-        match (number(&process), &process) {
-            (Some(number), _) => Ok(clients.numbered(number)),
-            (None, Value::Text(name)) => Ok(clients.source(name, kind, self.text("f"))),
+        match (client_number(&process), &process) {
+            (Some(number), _) => Ok(clients.numbered_process(number)),
+            (None, Value::Text(name)) => Ok(clients.named_process(name, kind, self.text("f"))),
             (None, _) => Err(self.unfit("process", "a name or a number from 0")),
         }
     }
@@ -293,7 +293,7 @@ impl Cells<'_> {
             _ => self.value(field)?,
         };
         Ok(match self.header.column(field).and_then(|column| column.unit) {
-            Some(unit) => times.read_in(&time, unit),
+            Some(unit) => times.read_with_unit(&time, unit),
             None => times.read(Some(&time)),
         })
     }

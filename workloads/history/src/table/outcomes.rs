@@ -63,7 +63,7 @@ impl Cells<'_> {
     /// The type of the row.
     pub(super) fn kind(&self) -> Result<EventKind, ReadError> {
         let text = self.text("type");
-        match (EventKind::named(text).or_else(|| named(text)), truth(text)) {
+        match (EventKind::from_name(text).or_else(|| named(text)), truth(text)) {
             (Some(kind), _) => Ok(kind),
             (None, Some(true)) => Ok(EventKind::Ok),
             (None, Some(false)) if !self.value("error")?.is_null() => Ok(EventKind::Info),

@@ -6,7 +6,7 @@ use csv::{ByteRecord, ReaderBuilder, StringRecord};
 
 use crate::edn::value_of_text;
 use crate::fields::with_exact_numbers;
-use crate::source::{EVENT_BYTES_MAX, ReadError, quoted, too_long};
+use crate::source::{EVENT_BYTES_MAX, ReadError, quoted_excerpt, too_long};
 use crate::unpack::Source;
 use crate::{Float, Value};
 
@@ -66,7 +66,7 @@ impl<'a> Rows<'a> {
             let is_like_row = |text: &str| text.matches(char::from(self.delimiter)).count() >= 2;
             let has_rows = |cell: &&str| cell.lines().skip(1).any(is_like_row);
             if let Some(cell) = row.cells.iter().find(has_rows) {
-                let got = format!("further rows in the cell `{}`", quoted(cell.as_bytes()));
+                let got = format!("further rows in the cell `{}`", quoted_excerpt(cell.as_bytes()));
                 return Err(row.malformed("a closing quote", got));
             }
             let first = row.cells.get(0).unwrap_or_default();
@@ -80,7 +80,7 @@ impl<'a> Rows<'a> {
 
 /// The value in a cell: JSON if it is that, else a text. None for a list or a map that cannot be
 /// read.
-pub(super) fn value(cell: &str) -> Option<Value> {
+pub(super) fn parse_cell(cell: &str) -> Option<Value> {
     let is = |words: &[&str]| words.iter().any(|word| word.eq_ignore_ascii_case(cell));
     if is(&["", "null", "nil", "none"]) {
         return Some(Value::Null);

@@ -61,7 +61,7 @@ impl<'a> CallsReader<'a> {
                         ("remove", true) => "pop",
                         (name, _) => name,
                     };
-                    let call = (function(name), value(argument));
+                    let call = (canonical_function(name), parse_value(argument));
                     self.open.insert(process, call.clone());
                     (EventKind::Invoke, call.0, call.1)
                 }
@@ -70,7 +70,7 @@ impl<'a> CallsReader<'a> {
                     let result = match rest.trim() {
                         "" => argument,
                         "empty" => Value::Null,
-                        result => value(result),
+                        result => parse_value(result),
                     };
                     (EventKind::Ok, f, result)
                 }
@@ -106,7 +106,7 @@ impl Iterator for CallsReader<'_> {
 
 /// The name of a method in our models. `add` and `remove` are those of a queue, unless a comment
 /// says otherwise.
-pub(super) fn function(name: &str) -> SmolStr {
+pub(super) fn canonical_function(name: &str) -> SmolStr {
     SmolStr::new(match name {
         "enq" | "add" => "enqueue",
         "deq" | "remove" => "dequeue",
@@ -115,7 +115,7 @@ pub(super) fn function(name: &str) -> SmolStr {
 }
 
 /// Parses a number or a text; null for an empty text.
-pub(super) fn value(text: &str) -> Value {
+pub(super) fn parse_value(text: &str) -> Value {
     match text.trim() {
         "" => Value::Null,
         text => text.parse::<i64>().map_or_else(|_| Value::from(text), Value::Int),

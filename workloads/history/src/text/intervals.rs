@@ -7,13 +7,13 @@
 
 use std::io::BufRead;
 
-use super::calls::{function, value};
+use super::calls::{canonical_function, parse_value};
 use super::lines::{Lines, malformed};
 use crate::source::ReadError;
 use crate::{Event, EventKind, Process, Value};
 
 /// Parses the events of a whole text, sorted by time. At equal times, invocations come first.
-pub(crate) fn intervals(source: Box<dyn BufRead + '_>) -> Result<Vec<Event>, ReadError> {
+pub(crate) fn parse_intervals(source: Box<dyn BufRead + '_>) -> Result<Vec<Event>, ReadError> {
     let mut lines = Lines::new(source);
     let mut events = Vec::new();
     let mut process = 0;
@@ -31,9 +31,9 @@ pub(crate) fn intervals(source: Box<dyn BufRead + '_>) -> Result<Vec<Event>, Rea
         }
         // One process for each operation, since the format does not name the processes.
         process += 1;
-        let f = function(method);
+        let f = canonical_function(method);
         let removes = matches!(f.as_str(), "dequeue" | "pop" | "poll");
-        let (argument, result) = match (removes, value(argument)) {
+        let (argument, result) = match (removes, parse_value(argument)) {
             (true, Value::Int(-1)) => (Value::Null, Value::Null),
             (true, result) => (Value::Null, result),
             (false, argument) => (argument.clone(), argument),

@@ -15,7 +15,7 @@ use rustc_hash::FxHashMap;
 use super::lines::{Lines, malformed};
 use crate::clients::Clients;
 use crate::edn::value_of_text;
-use crate::source::{ReadError, quoted};
+use crate::source::{ReadError, quoted_excerpt};
 use crate::{Event, EventKind, Process, Value};
 
 /// Reads events from such a log, one at a time.
@@ -58,7 +58,7 @@ impl<'a> JepsenLogReader<'a> {
 
     /// Number of the last line that was read.
     pub fn line(&self) -> u64 {
-        self.lines.number()
+        self.lines.line_number()
     }
 
     /// Number of lines without an event.
@@ -128,11 +128,11 @@ fn event_of(
     let (f, rest) = rest.split_once([' ', '\t']).unwrap_or((rest, ""));
     let f = f.strip_prefix(':').ok_or_else(|| malformed(line, text, expected))?;
     let process = match parts.process.parse::<u64>() {
-        Ok(process) => clients.numbered(process),
+        Ok(process) => clients.numbered_process(process),
         Err(_) if parts.process.starts_with(|c: char| c.is_ascii_digit()) => {
             return Err(malformed(line, text, expected));
         }
-        Err(_) => clients.source(parts.process.trim_matches('"'), parts.kind, f),
+        Err(_) => clients.named_process(parts.process.trim_matches('"'), parts.kind, f),
     };
     let column = parts.column + (parts.rest.len() - rest.len());
     let is_keyword = rest.trim_start().starts_with(':');
@@ -152,7 +152,7 @@ fn event_of(
         _ if process == Process::Nemesis => value = rest.trim().into(),
         after if is_error => error = Some(after.trim_start_matches(':').into()),
         _ => {
-            let got = quoted(rest.trim().as_bytes());
+            let got = quoted_excerpt(rest.trim().as_bytes());
             return Err(ReadError::Malformed {
                 line,
                 column,

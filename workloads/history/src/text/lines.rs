@@ -17,7 +17,7 @@ impl<'a> Lines<'a> {
     }
 
     /// Number of the last line that was read.
-    pub(super) fn number(&self) -> u64 {
+    pub(super) fn line_number(&self) -> u64 {
         self.number
     }
 
@@ -54,6 +54,6 @@ pub(super) fn malformed(line: u64, text: &str, expected: &str) -> ReadError {
         line,
         column: text.len() - text.trim_start().len() + 1,
         expected: expected.to_owned(),
-        got: format!("`{}`", crate::source::quoted(text.trim().as_bytes())),
+        got: format!("`{}`", crate::source::quoted_excerpt(text.trim().as_bytes())),
     }
 }

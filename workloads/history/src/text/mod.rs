@@ -17,5 +17,5 @@ pub use calls::CallsReader;
 pub use jepsen_log::JepsenLogReader;
 pub(super) use jepsen_log::is_event;
 
-pub(super) use intervals::intervals;
-pub(super) use sessions::{accesses, sessions};
+pub(super) use intervals::parse_intervals;
+pub(super) use sessions::{parse_awdit, parse_cobra};

@@ -27,7 +27,7 @@ struct Access {
 type Session = Vec<Vec<Access>>;
 
 /// Parses a whole text in AWDIT's format.
-pub(crate) fn sessions(source: Box<dyn BufRead + '_>) -> Result<Vec<Event>, ReadError> {
+pub(crate) fn parse_awdit(source: Box<dyn BufRead + '_>) -> Result<Vec<Event>, ReadError> {
     let mut lines = Lines::new(source);
     let mut sessions: Vec<Session> = vec![vec![Vec::new()]];
     while let Some((line, text)) = lines.next()? {
@@ -56,7 +56,7 @@ pub(crate) fn sessions(source: Box<dyn BufRead + '_>) -> Result<Vec<Event>, Read
 }
 
 /// Parses a whole text in Cobra's format.
-pub(crate) fn accesses(source: Box<dyn BufRead + '_>) -> Result<Vec<Event>, ReadError> {
+pub(crate) fn parse_cobra(source: Box<dyn BufRead + '_>) -> Result<Vec<Event>, ReadError> {
     let mut lines = Lines::new(source);
     let mut sessions: Vec<(u64, Session)> = Vec::new();
     let mut latest: Vec<u64> = Vec::new();

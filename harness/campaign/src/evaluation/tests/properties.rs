@@ -222,11 +222,9 @@ fn an_entry_changes_only_the_failures_that_it_matches() {
         after.accepted.entries.push(entry.clone());
 
         let mut expected = suppressed(&before);
-        let with_fault = before
-            .journal
-            .runs
-            .iter()
-            .filter(|run| run.evidence.conditions.had.meet(&entry.needs()));
+        let with_fault = before.journal.runs.iter().filter(|run| {
+            run.evidence.conditions.had.satisfies(&entry.required_faults_and_settings())
+        });
         let new = with_fault.filter(|run| run.evidence.failures.contains(&entry.failures[0]));
         let new = Vec::from_iter(new.map(|run| (run.id, entry.failures[0].clone())));
         matched += new.len();

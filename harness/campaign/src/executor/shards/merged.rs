@@ -69,7 +69,7 @@ impl Part {
             return Ok(true);
         }
         own_files::add(campaign, Path::new(RUNS).join(name))?;
-        let files = own_files::below(&from).into_iter().map(|file| file.path());
+        let files = own_files::list_below(&from).into_iter().map(|file| file.path());
         import(&from, files.filter(|it| !(it.is_dir() && node_data::is_data_folder(it))), &to)
     }
 
@@ -122,7 +122,7 @@ fn import(
             return Ok(false);
         }
         match is_shared {
-            true => kept_files::store(file, &copy, to)?,
+            true => kept_files::store_by_hash(file, &copy, to)?,
             false => copy_file(file, from, to)?,
         }
     }

@@ -41,7 +41,7 @@ pub struct ShardArgs {
 
 impl ShardArgs {
     /// The folder with the results of earlier campaigns: `--earlier` if given, and otherwise `out`.
-    pub fn earlier<'a>(&'a self, out: &'a Path) -> &'a Path {
+    pub fn earlier_results_folder<'a>(&'a self, out: &'a Path) -> &'a Path {
         self.earlier.as_deref().unwrap_or(out)
     }
 }

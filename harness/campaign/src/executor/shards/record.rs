@@ -79,16 +79,16 @@ impl ShardRecord {
 
     /// The folder below `out` that holds every execution of this shard, such as
     /// `shards/hunt-2-of-4`.
-    pub(crate) fn home(&self, out: &Path) -> anyhow::Result<CampaignFolders> {
+    pub(crate) fn executions_folder(&self, out: &Path) -> anyhow::Result<CampaignFolders> {
         CampaignFolders::new(&out.join(FOLDER), &self.shard.home_name(&self.group))
     }
 
     /// The folder of the newest execution of this shard in `home`, if that execution can be
     /// resumed: it is unfinished, and has the same version and plan.
-    pub fn unfinished(&self, home: &CampaignFolders) -> Option<CampaignFolder> {
+    pub fn resumable_folder(&self, home: &CampaignFolders) -> Option<CampaignFolder> {
         let read =
             |campaign: CampaignFolder| Some((ShardRecord::read(&campaign.path).ok()?, campaign));
-        let (newest, campaign) = home.dated().find_map(read)?;
+        let (newest, campaign) = home.with_dated_names().find_map(read)?;
         (!newest.is_finished && newest.version == self.version && newest.plan == self.plan)
             .then_some(campaign)
     }
@@ -119,7 +119,7 @@ impl ShardRun {
     }
 
     /// The part of `budget` that earlier commands on this shard have not used.
-    pub(crate) fn left_of(&self, budget: Duration) -> Duration {
+    pub(crate) fn remaining_budget(&self, budget: Duration) -> Duration {
         budget.saturating_sub(self.earlier)
     }
 
@@ -131,7 +131,11 @@ impl ShardRun {
 
     /// Saves the shard as finished. If the command was stopped, saves the shard as unfinished
     /// instead, and notes the stop in `tally`.
-    pub(crate) fn end(&self, runs: &ChildRuns, tally: &mut Tally) -> anyhow::Result<()> {
+    pub(crate) fn save_final_state(
+        &self,
+        runs: &ChildRuns,
+        tally: &mut Tally,
+    ) -> anyhow::Result<()> {
         if runs.is_stopped() {
             tally.stop_shard();
         }

@@ -180,7 +180,11 @@ impl FailingPlan<'_> {
 
     /// A few short runs, the most promising first. With `may_simulate`, a real run is first tried
     /// in a simulation, which counts as smaller because a simulated run repeats exactly.
-    pub(super) fn shortlist(&self, hints: &FailureHints, may_simulate: bool) -> VecDeque<RunSpec> {
+    pub(super) fn promising_candidates(
+        &self,
+        hints: &FailureHints,
+        may_simulate: bool,
+    ) -> VecDeque<RunSpec> {
         let mut all: Vec<RunSpec> = Vec::new();
         for subset in self.subsets(hints.began) {
             let attempts = if subset.len() <= FEW_STEPS { SHORTLIST_PADDINGS.len() } else { 1 };
@@ -212,7 +216,7 @@ impl FailingPlan<'_> {
         spec = spec.workload(workload).seed(seed);
         // Clients that wait for a dead cluster cost most of the time of a run with an outage.
         if hints.is_outage && attempt == 0 && subset.len() <= FEW_STEPS {
-            spec = spec.workload(combined::parts(workload).next().unwrap_or(workload));
+            spec = spec.workload(combined::workload_names(workload).next().unwrap_or(workload));
             spec.keys = 1;
             spec.spares = SpareClients::None;
         }
@@ -311,8 +315,8 @@ impl Minimiser<'_> {
             self.try_change(&format!("only the workload {alone}"), |it| it.workload = alone.into());
         }
         let all = self.best.workload.clone();
-        for name in combined::parts(&all).filter(|name| Some(*name) != violated) {
-            let rest = combined::parts(&self.best.workload).filter(|other| *other != name);
+        for name in combined::workload_names(&all).filter(|name| Some(*name) != violated) {
+            let rest = combined::workload_names(&self.best.workload).filter(|other| *other != name);
             let rest = Vec::from_iter(rest).join("+");
             if !rest.is_empty() {
                 self.try_change(&format!("without the workload {name}"), |it| it.workload = rest);

@@ -104,7 +104,7 @@ fn only_the_needed_steps_are_left() {
 }
 
 fn shortlist(spec: &RunSpec, may_simulate: bool) -> VecDeque<RunSpec> {
-    FailingPlan::of(spec).shortlist(&FailureHints::default(), may_simulate)
+    FailingPlan::of(spec).promising_candidates(&FailureHints::default(), may_simulate)
 }
 
 fn long_run() -> RunSpec {

@@ -24,7 +24,7 @@ use runner::failure::{
 use runner::run::RunSpec;
 use runner::run::detection;
 use runner::run::detection::evidence;
-use runner::run::prepare::fit::refusal;
+use runner::run::prepare::fit::refusal_reason;
 
 pub use self::variations::ExperimentSpace;
 pub(crate) use self::variations::in_real_world;
@@ -90,8 +90,10 @@ impl Isolation {
     }
 
     fn of(oracle: Oracle, variations: Variations, first: FailedExperiment) -> Isolation {
-        let attempts =
-            BTreeMap::from([(variations.whole(), vec![ExperimentOutcome::Failed(first)])]);
+        let attempts = BTreeMap::from([(
+            variations.unchanged_variant(),
+            vec![ExperimentOutcome::Failed(first)],
+        )]);
         Isolation { oracle, variations, attempts, smaller: VecDeque::new(), replaced: Vec::new() }
     }
 
@@ -105,7 +107,7 @@ impl Isolation {
         spec.stop_at_crash = self.oracle.wanted.iter().all(|wanted| wanted.check == CRASH);
         spec.fail_fast |= self.oracle.wanted.iter().all(Signature::is_stale_read)
             && spec.workload == "register"
-            && refusal(&spec.clone().fail_fast(true)).is_none();
+            && refusal_reason(&spec.clone().fail_fast(true)).is_none();
         spec
     }
 
@@ -118,8 +120,8 @@ impl Isolation {
         folder: Option<&Path>,
         accepted: &Accepted,
     ) -> bool {
-        let remaining = accepted.remaining(run);
-        let attempt = match (self.oracle.ask(run), folder) {
+        let remaining = accepted.unaccepted_failures(run);
+        let attempt = match (self.oracle.classify_run(run), folder) {
             // An accepted entry suppresses the failure here, so the cause may be the accepted
             // defect.
             (OracleAnswer::Same, _) if !remaining.iter().any(|seen| self.oracle.is_same(seen)) => {
@@ -172,7 +174,12 @@ impl Isolation {
         self.variations
             .under_ext4()
             .is_some_and(|it| self.best_outcome(&it) == Ok(&ExperimentOutcome::Passed))
-            && self.variations.whole().faults.iter().any(|class| *class >= FaultClass::PowerLoss)
+            && self
+                .variations
+                .unchanged_variant()
+                .faults
+                .iter()
+                .any(|class| *class >= FaultClass::PowerLoss)
     }
 
     /// The folders of all runs that showed the failure, including the original run.
@@ -196,7 +203,7 @@ impl Isolation {
     /// The trigger that the experiments have isolated, or `Ok(None)` if they ended without a clear
     /// result. `Err` asks the caller to run another experiment and to [`Isolation::record`] it.
     pub fn trigger(&self) -> Result<Option<Trigger>, NextExperiment> {
-        let mut failing = self.variations.whole();
+        let mut failing = self.variations.unchanged_variant();
         if !self.smaller.is_empty() {
             return Err(NextExperiment(failing));
         }

@@ -23,7 +23,7 @@ fn had(spec: &RunSpec) -> FaultsAndSettings {
 
 /// Whether a run has a fault of the class of this kind, or of a stronger class.
 fn has(spec: &RunSpec, kind: &str) -> bool {
-    had(spec).meet(&FaultsAndSettings::example(&[kind]))
+    had(spec).satisfies(&FaultsAndSettings::example(&[kind]))
 }
 
 /// Isolates the trigger on a fake system. `fails` returns `None` for an inconclusive run.
@@ -90,7 +90,7 @@ fn a_step_does_not_depend_on_the_step_that_chose_its_node() {
     let target = |second: &str, attempt| {
         let variations = variations(&["1s for 2s: clock-jump leader, forward", second]);
         variations
-            .spec(&variations.without(&variations.whole(), FaultClass::Clock), attempt)
+            .spec(&variations.without(&variations.unchanged_variant(), FaultClass::Clock), attempt)
             .steps
             .pop()?
             .variant

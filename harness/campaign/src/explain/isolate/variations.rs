@@ -199,7 +199,7 @@ impl Variations {
         };
         // Virtual time says nothing about a limit that real time has missed.
         let may_simulate = self.baseline.may_simulate && !is_limit(&failure.signature.check);
-        Ok(FailingPlan { spec: &self.spec, suspects }.shortlist(&hints, may_simulate))
+        Ok(FailingPlan { spec: &self.spec, suspects }.promising_candidates(&hints, may_simulate))
     }
 
     /// Rewrites `step` to target the nodes that it hit according to `record`, such as `kill n2` for
@@ -220,11 +220,11 @@ impl Variations {
     pub(super) fn under_ext4(&self) -> Option<RunVariant> {
         let setting = Some("--disk-model=ext4".to_owned());
         (self.spec.disk_model == Some(DiskModel::Posix))
-            .then(|| RunVariant { setting, ..self.whole() })
+            .then(|| RunVariant { setting, ..self.unchanged_variant() })
     }
 
     /// The variant that changes nothing about the failed run.
-    pub(super) fn whole(&self) -> RunVariant {
+    pub(super) fn unchanged_variant(&self) -> RunVariant {
         RunVariant {
             faults: self.spec.steps.iter().filter_map(Step::class).collect(),
             setting: None,

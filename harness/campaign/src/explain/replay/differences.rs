@@ -48,7 +48,7 @@ pub(super) fn differences(before: &RunOutcome<'_>, now: &RunOutcome<'_>) -> Vec<
 }
 
 fn verdict(results: &Results) -> String {
-    results.exit().word().to_owned()
+    results.exit().label().to_owned()
 }
 
 fn failed(results: &Results) -> String {
@@ -61,7 +61,7 @@ fn faults(told: &RunOutcome<'_>) -> String {
     let counts = told.results.faults.iter();
     let words: Vec<String> =
         counts.map(|count| format!("{} {}", count.installed, count.kind)).collect();
-    if words.is_empty() { "none".to_owned() } else { words::list(&words) }
+    if words.is_empty() { "none".to_owned() } else { words::join_with_and(&words) }
 }
 
 fn operations(results: &Results) -> String {
@@ -78,7 +78,7 @@ fn operations(results: &Results) -> String {
 
 fn served(run: &RunOutcome<'_>) -> String {
     let row = run.metrics.as_ref().and_then(|metrics| metrics.row(&Scope::default()));
-    row.map_or("not recorded".to_owned(), |row| words::share(row.served, row.due))
+    row.map_or("not recorded".to_owned(), |row| words::format_percent(row.served, row.due))
 }
 
 fn recovery(results: &Results) -> String {
@@ -96,7 +96,14 @@ mod tests {
     fn what_changed_is_told_and_what_did_not_too() {
         let run = fixtures::run(&["kill"]);
         let results = |checks, faults: &[FaultRecord]| {
-            analysis::analyze(None, &run, &fixtures::facts(), &fixtures::steady(), faults, checks)
+            analysis::analyze(
+                None,
+                &run,
+                &fixtures::facts(),
+                &fixtures::steady_read_events(),
+                faults,
+                checks,
+            )
         };
         let before_faults = [fixtures::fault("kill", FaultOutcome::Installed)];
         let mut now_faults = before_faults.clone();

@@ -46,7 +46,7 @@ pub fn replay(runs: &ChildRuns, spec: &ReplaySpec, show: fn(&str)) -> anyhow::Re
     let again = rerun
         .subject
         .iter()
-        .fold(rerun::unchanged(&spec.run)?, |run, subject| subject.applied_to(run));
+        .fold(rerun::read_original_spec(&spec.run)?, |run, subject| subject.applied_to(run));
     let before = recorded_run::results(&spec.run)?;
     let before_faults = recorded_run::faults(&spec.run)?;
     let before_metrics = recorded_run::metrics(&spec.run)?;
@@ -65,7 +65,7 @@ pub fn replay(runs: &ChildRuns, spec: &ReplaySpec, show: fn(&str)) -> anyhow::Re
         adapter_file.map(Path::file_name) == recorded.map(Path::file_name)
             && recorded_images::of_run(&rerun.info).next().is_none()
             && repetition::places_now(&spec.run, adapter_file).is_some()
-            && repetition::changes(&spec.run, adapter_file).is_empty()
+            && repetition::changed_inputs(&spec.run, adapter_file).is_empty()
     };
     let must_repeat = again.is_simulated()
         && !before.facts.interrupted
@@ -105,7 +105,7 @@ pub fn replay(runs: &ChildRuns, spec: &ReplaySpec, show: fn(&str)) -> anyhow::Re
         );
         show(&format!("{}\nreport         {}\n", lines.join("\n"), report(folder)));
         tally.add(run.verdict());
-        let answer = oracle.ask(&run.evidence());
+        let answer = oracle.classify_run(&run.evidence());
         if let OracleAnswer::Other(failure) = &answer {
             show(&format!("other failure  {failure}\n"));
         }
@@ -128,7 +128,7 @@ pub fn replay(runs: &ChildRuns, spec: &ReplaySpec, show: fn(&str)) -> anyhow::Re
         tally.stop();
     }
     if spec.runs > 1 {
-        let original = oracle.ask(&evidence::of_run(&spec.run)?);
+        let original = oracle.classify_run(&evidence::of_run(&spec.run)?);
         show(&format!("reproduction   {}\n", reproduction(&original, &answers)));
     }
     Ok(tally)

@@ -11,7 +11,7 @@ use runner::run::RunSpec;
 use runner::scenario::Step;
 
 use crate::executor::child_runs::ChildRuns;
-use crate::executor::jobs::expected;
+use crate::executor::jobs::expected_duration;
 use crate::executor::pool::{Pool, Request, cancel_signal};
 use crate::explain::Verbosity;
 use crate::explain::candidates::{CandidateTest, FailureHints, minimise};
@@ -129,12 +129,12 @@ impl<'a> CandidateRunner<'a> {
     }
 
     /// Number of runs so far.
-    pub(super) fn made(&self) -> u32 {
+    pub(super) fn run_count(&self) -> u32 {
         self.made
     }
 
     /// Measures how often `candidate` fails in `times` runs, or in fewer if the time runs out.
-    pub(super) fn rate(&mut self, candidate: &RunSpec, times: u32) -> Reproduction {
+    pub(super) fn measure_failure_rate(&mut self, candidate: &RunSpec, times: u32) -> Reproduction {
         let mut waiting = std::iter::repeat_n(candidate, times as usize).cloned();
         let ended = (0..times).map_while(|_| self.next(&mut waiting));
         let outcomes: Vec<OracleAnswer> = ended.map(|(_, outcome)| outcome).collect();
@@ -186,7 +186,7 @@ impl<'a> CandidateRunner<'a> {
         }
         self.answers.insert(key(candidate), fails);
         let Reproduction { runs, undecided, .. } = Reproduction::count(&outcomes);
-        let mut details = workloads::plural::counted(runs as u64, "run");
+        let mut details = workloads::plural::format_count(runs as u64, "run");
         let refused = OracleAnswer::NotReached(REFUSED.to_owned());
         let verdict = if outcomes.iter().all(|outcome| *outcome == refused) {
             "not possible"
@@ -213,7 +213,8 @@ impl<'a> CandidateRunner<'a> {
     ) -> Option<(RunSpec, OracleAnswer)> {
         let request = || {
             let Some(candidate) = waiting.next() else { return Ok(None) };
-            let expected = if candidate.is_simulated() { self.took } else { expected(&candidate) };
+            let expected =
+                if candidate.is_simulated() { self.took } else { expected_duration(&candidate) };
             // No later run may take the place of one that was left out.
             self.is_late |= Instant::now() + expected > self.limits.deadline;
             if self.is_late {
@@ -230,7 +231,7 @@ impl<'a> CandidateRunner<'a> {
                 self.took = run.took;
                 let outcome = match run.exit {
                     Exit::BadUsage => OracleAnswer::NotReached(REFUSED.to_owned()),
-                    _ => self.oracle.ask(&run.evidence()),
+                    _ => self.oracle.classify_run(&run.evidence()),
                 };
                 // To save space, runs that did not fail are deleted; of the others only the node
                 // data is.

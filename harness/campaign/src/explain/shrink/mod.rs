@@ -36,7 +36,7 @@ use runner::run::simulation::kept_files;
 use runner::scenario::Rate;
 use runner::usage::{BadUsage, duration, with_defaults};
 use serde::{Deserialize, Serialize};
-use workloads::plural::counted;
+use workloads::plural::format_count;
 
 use self::candidate_runner::{CandidateRunner, Reproduction, ShrinkLimits, StopReason};
 use super::Verbosity;
@@ -71,7 +71,7 @@ impl CandidateCounts {
     fn tally(self, result: Reproduction) -> Tally {
         let left_out = self.undecided > 0 || self.ended_early;
         let is_done = result.failed > 0 && (self.decided > 0 || !left_out);
-        if is_done { Tally::done() } else { Tally::planned(1) }
+        if is_done { Tally::single_success() } else { Tally::planned(1) }
     }
 
     fn text(self) -> String {
@@ -193,7 +193,7 @@ fn search(
         CandidateRunner::new(runs, candidates(&spec.run), limits, oracle.clone(), progress);
     // Without time for a rate, the last candidate that failed is the result.
     tried.keeps_data = share >= 1.0;
-    let steps = counted(original.steps.len() as u64, "step");
+    let steps = format_count(original.steps.len() as u64, "step");
     progress.note(&format!("{steps}, {} nodes; invalid by {}", original.nodes, failure.signature));
     let begun = kept_test::begun_steps(&original, &recorded_run::faults(&spec.run)?);
     let workload = failure.signature.workload;
@@ -217,7 +217,7 @@ fn search(
         run: tried.last_failed.take(),
         oracle,
         searched,
-        made: tried.made(),
+        made: tried.run_count(),
         limits,
         _lock: lock,
     })
@@ -237,7 +237,7 @@ pub(crate) fn shrink_finding(
     let smaller = ended.and_then(|ended| {
         let kept = ended.run.map(|smallest| -> anyhow::Result<PathBuf> {
             let mut result = spec.run.canonicalize()?.join(FOLDER).join(RESULT);
-            own_files::clear(&result)?;
+            own_files::delete_recorded_files(&result)?;
             // The user has files in an earlier result.
             while result.exists() {
                 result.as_mut_os_string().push("+");
@@ -248,14 +248,14 @@ pub(crate) fn shrink_finding(
         Ok(ShrunkFinding { run: kept.transpose()?, is_complete: !ended.searched.ended_early })
     });
     // The user may delete a folder that is left.
-    let _ = own_files::clear(&candidates(&spec.run));
+    let _ = own_files::delete_recorded_files(&candidates(&spec.run));
     smaller
 }
 
 /// Shrinks a run, and writes the result.
 pub fn shrink(runs: &ChildRuns, spec: &ShrinkSpec, progress: Verbosity) -> anyhow::Result<Shrunk> {
     let deadline = Instant::now() + spec.budget;
-    let accepted = rerun::accepted(&spec.run)?;
+    let accepted = rerun::accepted_findings_for(&spec.run)?;
     let failures = grouping::first_group(&spec.run, &accepted)?
         .map(|group| group.signatures())
         .unwrap_or_default();
@@ -265,7 +265,7 @@ pub fn shrink(runs: &ChildRuns, spec: &ShrinkSpec, progress: Verbosity) -> anyho
     let limits = ShrinkLimits { deadline, ..limits };
     let mut judge =
         CandidateRunner::new(runs, spec.run.join(FOLDER).join(RESULT), limits, oracle, progress);
-    let result = judge.rate(&smallest, spec.runs);
+    let result = judge.measure_failure_rate(&smallest, spec.runs);
     let usual_path = || own_files::claim(spec.run.join("shrunk.toml"));
     let path = spec.output.clone().map_or_else(usual_path, Ok)?;
     let mut scenario = match judge.first_failed.as_ref().or(run.as_ref()) {
@@ -309,7 +309,7 @@ pub fn shrink(runs: &ChildRuns, spec: &ShrinkSpec, progress: Verbosity) -> anyho
             &smallest,
             searched,
             result,
-            made + judge.made(),
+            made + judge.run_count(),
             &path,
             again,
         ),
@@ -368,7 +368,7 @@ fn summary_text(
     };
     text.push_str(&format!(
         "reproduction  {rate}; {} were made\n",
-        counted(u64::from(made), "run")
+        format_count(u64::from(made), "run")
     ));
 
     text.push_str(&format!("scenario      {}\n", path.display()));

@@ -4,7 +4,7 @@ use record::NodeId;
 use report::disk_losses::{LostFile, lost_files};
 use report::recorded_run::RecordedRun;
 use report::trace::{Row, RowKind};
-use report::words::moment;
+use report::words::format_time;
 use tracer::events::{Event, Observed};
 
 /// Maximum number of lost files to list.
@@ -38,8 +38,8 @@ fn row(file: &LostFile, time: u64, observed: &Observed) -> Option<Row> {
     };
     let last = observed.events.iter().rfind(is_earlier);
     let operation = last.map(|event| {
-        let when = u64::try_from(event.time).map_or("the start".to_owned(), moment);
-        format!("; last operation: {} at {when}", event.kind.word())
+        let when = u64::try_from(event.time).map_or("the start".to_owned(), format_time);
+        format!("; last operation: {} at {when}", event.kind.keyword())
     });
     Some(Row {
         time,

@@ -41,14 +41,14 @@ pub fn trace(runs: &ChildRuns, folder: &Path, asked: &[Duration]) -> anyhow::Res
     let no_return =
         contrast.iter().map(|contrast| Moment { time: contrast.moment, title: NO_RETURN });
     let moments: Vec<Moment> = asked.chain(no_return).collect();
-    let trace = gather(runs, folder, &moments)?.map(|trace| Trace { contrast, ..trace });
+    let trace = replay_and_trace(runs, folder, &moments)?.map(|trace| Trace { contrast, ..trace });
     trace.iter().try_for_each(|trace| publish(folder, trace))?;
     Ok(trace)
 }
 
 /// Replays the run in this folder, and saves its packets there. `moments` are drawn in addition to those of its faults
 /// and its violation. `None` if the user stopped the command.
-pub(crate) fn gather(
+pub(crate) fn replay_and_trace(
     runs: &ChildRuns,
     folder: &Path,
     moments: &[Moment],
@@ -88,7 +88,7 @@ pub(crate) fn gather(
         });
         Ok(panels::trace(&run, &results, &observed, without.as_ref(), moments))
     });
-    own_files::clear(&work)?;
+    own_files::delete_recorded_files(&work)?;
     trace.transpose()
 }
 

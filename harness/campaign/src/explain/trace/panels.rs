@@ -8,7 +8,7 @@ use report::log_text::log_text;
 use report::recorded_run::RecordedRun;
 use report::results::Results;
 use report::trace::{Panel, Row, RowKind, Strike, Trace};
-use report::words::{self, moment};
+use report::words::{self, format_time};
 use runner::run::logs::node_logs;
 use tracer::events::{Call, Event, Kind, Message, Observed};
 use tracer::functions;
@@ -71,7 +71,7 @@ pub fn row(event: &Event) -> Option<Row> {
         Kind::Log => (RowKind::Log, words::shorten(&log_text(&event.name), TEXT_MAX)),
         Kind::Role => (RowKind::Log, format!("is seen as {name}")),
         Kind::Rename => (RowKind::File, format!("rename to {name}")),
-        kind if kind.is_of_file() => (RowKind::File, format!("{} {name}", kind.word())),
+        kind if kind.is_of_file() => (RowKind::File, format!("{} {name}", kind.keyword())),
         _ => return None,
     };
     Some(Row {
@@ -110,7 +110,7 @@ fn message_row(message: &Message) -> Option<Row> {
         }
         None => "never arrives".to_owned(),
     };
-    let size = words::counted(message.size as u64, "byte");
+    let size = words::format_count(message.size as u64, "byte");
     Some(Row {
         time: message.time.try_into().ok().filter(|_| message.from != message.to)?,
         node: message.from,
@@ -163,8 +163,9 @@ fn violation(run: &RecordedRun, results: &Results, observed: &Observed) -> Optio
         return Some(Moment { time: end, title: "The end of the counterexample" });
     }
     let finding = run.facts.node_findings.first().map_or("", String::as_str);
-    let is_cause =
-        |event: &&Event| event.kind == Kind::Log && node_logs::quotes(finding, &event.name);
+    let is_cause = |event: &&Event| {
+        event.kind == Kind::Log && node_logs::finding_quotes_line(finding, &event.name)
+    };
     let logged = observed.events.iter().find(is_cause).and_then(|event| event.time.try_into().ok());
     let unrecovered = run.facts.final_heal.filter(|_| run.facts.recovery.is_none());
     logged
@@ -202,17 +203,18 @@ fn panel(
     let spans = parts.iter().filter_map(|(name, rows)| {
         Some(format!(
             "all {name} from {} to {}",
-            moment(rows.first()?.time),
-            moment(rows.last()?.time)
+            format_time(rows.first()?.time),
+            format_time(rows.last()?.time)
         ))
     });
     let spans: Vec<String> = spans.collect();
     let legend = services.map(|services| format!(" The services are {services}."));
-    let note = format!("The diagram has {}.{}", words::list(&spans), legend.unwrap_or_default());
+    let note =
+        format!("The diagram has {}.{}", words::join_with_and(&spans), legend.unwrap_or_default());
     let mut rows: Vec<_> = parts.into_iter().flat_map(|(_, rows)| rows).collect();
     rows.extend(nearest(landmarks.iter(), time, LOGS));
     rows.sort_by_key(|row| row.time);
-    Panel { title: format!("{title}, at {}", moment(time)), note, rows }
+    Panel { title: format!("{title}, at {}", format_time(time)), note, rows }
 }
 
 fn triggered_faults(
@@ -287,7 +289,7 @@ pub(super) fn trace(
         losses: losses(run, observed, violation.map(|violation| violation.time)),
         panels: moments
             .into_iter()
-            .map(|moment| panel(moment, &events, &messages, &landmarks, run.info.services()))
+            .map(|moment| panel(moment, &events, &messages, &landmarks, run.info.services_text()))
             .collect(),
         contrast: None,
         calls: calls(observed),

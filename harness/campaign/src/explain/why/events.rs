@@ -3,7 +3,7 @@
 use report::node_log::LogLine;
 use report::recorded_run::RecordedRun;
 use report::results::Results;
-use report::words::{self, moment};
+use report::words::{self, format_time};
 use workloads::checker::Verdict;
 
 use super::bisect::{Bounds, PRECISION};
@@ -46,7 +46,7 @@ pub(super) fn explain(
     let Some(avoidable) = avoidable else {
         return text + &format!("\nThe violation needs no fault: from the start, {tried}.\n");
     };
-    let until = format!("\nUntil {} the violation could be avoided", moment(avoidable));
+    let until = format!("\nUntil {} the violation could be avoided", format_time(avoidable));
     let Some(certain) = certain else {
         return text + &format!("{until}.\nIt is unknown when it became certain.\n");
     };
@@ -63,10 +63,10 @@ pub(super) fn explain(
         let cause = cause.map_or_else(|| without_event(run, certain), |event| event.text.clone());
         format!("then {cause}")
     };
-    text += &format!("{until}; {next}.\nAt {}, {tried}.\n\n", moment(certain));
+    text += &format!("{until}; {next}.\nAt {}, {tried}.\n\n", format_time(certain));
     for event in &events {
         let mark = if is_between(event.time) { '>' } else { ' ' };
-        text += &format!("{mark} {:>9}  {}\n", moment(event.time), event.text);
+        text += &format!("{mark} {:>9}  {}\n", format_time(event.time), event.text);
     }
     text
 }
@@ -80,7 +80,7 @@ fn without_event(run: &RecordedRun, time: u64) -> String {
     });
     match lasted.collect::<Vec<_>>().as_slice() {
         [] => "the nodes changed their state without logging it".to_owned(),
-        faults => format!("{}, and the fault was healed too late", words::list(faults)),
+        faults => format!("{}, and the fault was healed too late", words::join_with_and(faults)),
     }
 }
 

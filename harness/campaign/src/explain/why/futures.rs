@@ -15,7 +15,7 @@ use runner::run::RunSpec;
 use runner::run::records::own_files;
 use runner::run::spec::observation;
 use runner::run::spec::observation::Observation;
-use systems::seed::stream;
+use systems::seed::stream_seed;
 
 use super::bisect::{Bounds, bisect};
 use super::{FOLDER, contrast};
@@ -32,7 +32,7 @@ struct Future {
 impl Future {
     /// The request that runs this branch, tagged with the branch's folder.
     fn request(self) -> io::Result<(PathBuf, Request)> {
-        own_files::clear(&self.out).map_err(io::Error::other)?;
+        own_files::delete_recorded_files(&self.out).map_err(io::Error::other)?;
         let request = Request::new(self.spec, &self.out);
         Ok((self.out, request))
     }
@@ -89,7 +89,7 @@ impl BranchRunner<'_> {
 
     /// Compares the passing branches of one moment with the failing branches of the next. Functions called during the
     /// start of the cluster are left out, because every restart calls them. `None` if a side has no branch.
-    pub(super) fn contrast(
+    pub(super) fn compare_branches(
         &mut self,
         avoidable: u64,
         certain: u64,
@@ -113,7 +113,7 @@ impl BranchRunner<'_> {
                 return self.pool.cancel(Signal::SIGKILL).map(|()| None).map_err(Into::into);
             }
             let observed = observation::observed(run.folder_with_results()?)?;
-            let outcome = self.oracle.ask(&run.evidence());
+            let outcome = self.oracle.classify_run(&run.evidence());
             run.remove();
             let Some(names) = &names else {
                 let early = observed.calls.iter().filter(|call| call.time < 0);
@@ -136,7 +136,7 @@ impl BranchRunner<'_> {
     /// All branches from these moments.
     fn futures(&self, began: u64, moments: &[u64]) -> Vec<Future> {
         let future = |at: u64, number: u32| {
-            let seed = stream(self.original.info.seed, &format!("future {number}"));
+            let seed = stream_seed(self.original.info.seed, &format!("future {number}"));
             Future {
                 spec: self.spec.clone().branch([began + at, seed]),
                 out: self.folder.join(FOLDER).join(format!("{at}-{number}")),
@@ -170,12 +170,12 @@ impl BranchRunner<'_> {
             let outcome = self.outcome(at, &run)?;
             let is_valid = outcome == OracleAnswer::Passed;
             if !is_valid && outcome != OracleAnswer::Same {
-                self.progress.note(&format!("{:>10}  a future: {outcome}", words::moment(at)));
+                self.progress.note(&format!("{:>10}  a future: {outcome}", words::format_time(at)));
             }
             outcomes.push(outcome);
             if is_valid {
                 if let Some(earlier) = self.avoided.replace(out) {
-                    own_files::clear(&earlier)?;
+                    own_files::delete_recorded_files(&earlier)?;
                 }
                 break;
             }
@@ -190,7 +190,7 @@ impl BranchRunner<'_> {
                  the search ends"
             }
         };
-        self.progress.note(&format!("{:>10}  {answer}", words::moment(at)));
+        self.progress.note(&format!("{:>10}  {answer}", words::format_time(at)));
         Ok(is_avoidable)
     }
 
@@ -202,11 +202,11 @@ impl BranchRunner<'_> {
             bail!(
                 "the run does not repeat up to {}\nhint: restore any file that has changed since the run, \
                  or give --adapter with a copy; `{} replay` names the first difference",
-                words::moment(at),
+                words::format_time(at),
                 program::command()
             );
         }
-        Ok(self.oracle.ask(&run.evidence()))
+        Ok(self.oracle.classify_run(&run.evidence()))
     }
 }
 

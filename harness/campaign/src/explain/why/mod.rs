@@ -106,7 +106,7 @@ impl Explained {
     ) -> Explained {
         let avoidable = bounds.and_then(|bounds| bounds.avoidable).map(Duration::from_nanos);
         let certain = bounds.and_then(|bounds| bounds.certain).map(Duration::from_nanos);
-        let mut tally = if certain.is_some() { Tally::done() } else { Tally::planned(1) };
+        let mut tally = if certain.is_some() { Tally::single_success() } else { Tally::planned(1) };
         if runs.is_stopped() {
             tally.stop();
         }
@@ -125,7 +125,7 @@ pub fn why(runs: &ChildRuns, spec: &WhySpec, progress: Verbosity) -> anyhow::Res
     };
     let original = RecordedRun::read(&folder)?;
     let results = recorded_run::results(&folder)?;
-    let accepted = rerun::accepted(&folder)?;
+    let accepted = rerun::accepted_findings_for(&folder)?;
     let Some(group) = grouping::first_group(&folder, &accepted)? else {
         bail!(BadUsage(format!(
             "{} is not an invalid run, so there is no violation to explain",
@@ -144,7 +144,7 @@ pub fn why(runs: &ChildRuns, spec: &WhySpec, progress: Verbosity) -> anyhow::Res
         faults: FaultEffects::Optional,
     };
     repetition::warn_of_maker(&folder);
-    let unchanged = rerun::unchanged(&folder)?;
+    let unchanged = rerun::read_original_spec(&folder)?;
     repetition::warn_of_changes(&folder, unchanged.adapter.as_deref());
 
     let mut futures = BranchRunner {
@@ -171,12 +171,12 @@ pub fn why(runs: &ChildRuns, spec: &WhySpec, progress: Verbosity) -> anyhow::Res
     let mut text = events::explain(&original, &results, &logs, bounds, spec.futures);
     let mut contrast = None;
     if let Some((avoidable, certain)) = bounds.avoidable.zip(bounds.certain) {
-        contrast = futures.contrast(avoidable, certain)?;
+        contrast = futures.compare_branches(avoidable, certain)?;
     }
     text.extend(contrast.iter().map(contrast_lines));
     let no_return = bounds.avoidable.map(|time| Moment { time, title: NO_RETURN });
     let mut report = None;
-    if let Some(gathered) = trace::gather(runs, &folder, no_return.as_slice())? {
+    if let Some(gathered) = trace::replay_and_trace(runs, &folder, no_return.as_slice())? {
         trace::publish(&folder, &Trace { contrast, ..gathered })?;
         text += &format!("\ndiagrams: {}", report.insert(folder.join("report.html")).display());
         text.extend(futures.avoided.is_none().then_some('\n'));

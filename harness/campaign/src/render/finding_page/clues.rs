@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use logs::pattern::pattern;
+use logs::pattern::strip_numbers;
 use report::log_text::log_text;
 use report::node_log::{self, Level, LineKind, LogLine};
 use report::recorded_run::RecordedRun;
@@ -64,7 +64,7 @@ impl FailureContext {
         let concerned: Vec<String> =
             failure.node.iter().chain(targets).map(ToString::to_string).collect();
         // Among several services, the target of the last fault says little.
-        let has_services = run.info.services().is_some();
+        let has_services = run.info.services_text().is_some();
         let node = concerned.first().filter(|_| failure.node.is_some() || !has_services);
         let last = node.and_then(|node| match failure.check.name.as_str() {
             CRASH => at_crash(folder, node, failure).or_else(|| end_of_log(folder, node)),
@@ -95,8 +95,10 @@ impl FailureContext {
 /// The excerpt of the log of `node` around the message of `crash`, including the stack trace.
 fn at_crash(folder: &Path, node: &str, crash: &Failure) -> Option<Excerpt> {
     let mut lines = node_logs::excerpt(folder, crash)?;
-    let quoted =
-        lines.iter().position(|line| node_logs::quotes(crash.sentence(), line)).unwrap_or(0);
+    let quoted = lines
+        .iter()
+        .position(|line| node_logs::finding_quotes_line(crash.sentence(), line))
+        .unwrap_or(0);
     let traceback = lines[..quoted].iter().rposition(|line| line.starts_with("Traceback"));
     let is_in_stack = quoted > 0 && lines[quoted - 1].starts_with(char::is_whitespace);
     let first =
@@ -123,7 +125,7 @@ fn last_lines(kinds: &[LineKind], node: &str) -> Option<Excerpt> {
     let own = Vec::from_iter(kinds.iter().filter(|kind| kind.last.node == node));
     let last = own.rchunks(LAST_MAX).next()?;
     let shown = |kind: &&LineKind| {
-        format!("{}  {}{}", words::moment(kind.last.time), kind.last.text, repeats(kind.times))
+        format!("{}  {}{}", words::format_time(kind.last.time), kind.last.text, repeats(kind.times))
     };
     Some(Excerpt {
         heading: format!("The last lines of {node}"),
@@ -146,7 +148,8 @@ fn unusual_lines(
 ) -> Vec<Excerpt> {
     let mut joined: BTreeMap<String, (&LogLine, u64)> = BTreeMap::new();
     for kind in kinds {
-        let (first, times) = joined.entry(pattern(&kind.first.text)).or_insert((&kind.first, 0));
+        let (first, times) =
+            joined.entry(strip_numbers(&kind.first.text)).or_insert((&kind.first, 0));
         *first = std::cmp::min_by_key(*first, &kind.first, |line| line.time);
         *times += kind.times;
     }
@@ -164,7 +167,13 @@ fn unusual_lines(
         lines.truncate(RARE_MAX);
         lines.sort_by_key(|(line, _)| line.time);
         let text = |(line, times): &(&LogLine, u64)| {
-            format!("{}  {}  {}{}", words::moment(line.time), line.node, line.text, repeats(*times))
+            format!(
+                "{}  {}  {}{}",
+                words::format_time(line.time),
+                line.node,
+                line.text,
+                repeats(*times)
+            )
         };
         (!lines.is_empty()).then(|| Excerpt {
             heading,
@@ -172,7 +181,8 @@ fn unusual_lines(
             marked: lines.iter().rposition(|(line, _)| line.level == Level::Error),
         })
     };
-    let lacked = format!("Log lines that {} did not have", words::counted(usual.runs, "valid run"));
+    let lacked =
+        format!("Log lines that {} did not have", words::format_count(usual.runs, "valid run"));
     [(lacked, new), ("Rare log lines before the failure".to_owned(), rare)]
         .into_iter()
         .filter_map(excerpt)
@@ -184,7 +194,7 @@ fn unusual_lines(
 fn leaders(run: &RecordedRun, end: u64) -> Vec<String> {
     let samples = run.facts.roles.iter().filter(|sample| sample.time <= end);
     let mut changes = Vec::from_iter(samples.map(|sample| {
-        let leading = sample.nodes.iter().filter(|(_, role)| role.leads());
+        let leading = sample.nodes.iter().filter(|(_, role)| role.is_leader());
         (sample.time, Vec::from_iter(leading.map(|(node, _)| node.to_string())))
     }));
     changes.dedup_by(|later, earlier| later.1 == earlier.1);
@@ -192,8 +202,8 @@ fn leaders(run: &RecordedRun, end: u64) -> Vec<String> {
         return Vec::new();
     }
     let line = |(time, nodes): &(u64, Vec<String>)| {
-        let nodes = if nodes.is_empty() { "none".to_owned() } else { words::list(nodes) };
-        format!("from {}: {nodes}", words::moment(*time))
+        let nodes = if nodes.is_empty() { "none".to_owned() } else { words::join_with_and(nodes) };
+        format!("from {}: {nodes}", words::format_time(*time))
     };
     changes[changes.len().saturating_sub(CHANGES_MAX)..].iter().map(line).collect()
 }
@@ -218,6 +228,6 @@ fn client_error(run: &RecordedRun, node: Option<&String>, failure: &Failure) -> 
         "{} on {} at {}: {error}",
         event.f,
         event.node.as_deref()?,
-        words::moment(event.time)
+        words::format_time(event.time)
     ))
 }

@@ -54,14 +54,14 @@ fn faults(report: &BugReport<'_>, run: &ShownRun) -> Markup {
     let faults = run.faults();
     html! {
         h3 { "Faults" }
-        @if !faults.is_empty() || report.finding.needs().is_some() { p { (report.needs()) } } @else { p { "None." } }
+        @if !faults.is_empty() || report.finding.required_faults_and_settings().is_some() { p { (report.needs()) } } @else { p { "None." } }
         ul.plain { @for fault in &faults { li { (fault) } } }
         @if !run.clues.leaders.is_empty() {
             h3 { "Leaders" }
             p { (run.clues.leaders.join("; ")) }
         }
         @if let Some(struck) = report.last_stack() {
-            h3 { "Stack trace at the fault at " (words::moment(struck.time)) }
+            h3 { "Stack trace at the fault at " (words::format_time(struck.time)) }
             ol.frames { @for name in struck.stack.iter().take(FRAMES_MAX) { li { code { (words::shorten(name, 160)) } } } }
         }
         @if let Some(error) = &run.clues.client_error {

@@ -16,7 +16,7 @@ pub(super) fn render(report: &BugReport<'_>) -> JobSummary {
     let shown = report.shown;
     text.paragraph(&report.conclusion());
     if let Some(run) = &report.run {
-        let picture = sketch::lines(&run.failure, &run.results.fault_windows);
+        let picture = sketch::draw_timeline(&run.failure, &run.results.fault_windows);
         if !picture.is_empty() {
             text.code(&picture.join("\n"));
         }
@@ -53,7 +53,8 @@ pub(super) fn render(report: &BugReport<'_>) -> JobSummary {
 fn add_trace(text: &mut JobSummary, BugReport { trace, .. }: &BugReport<'_>) {
     let lines = |rows: &[Row]| rows.iter().map(|row| row.line(CALLERS)).collect::<Vec<_>>();
     for strike in &trace.strikes {
-        let heading = format!("Stack trace at the fault at {}", words::moment(strike.fault.time));
+        let heading =
+            format!("Stack trace at the fault at {}", words::format_time(strike.fault.time));
         block(text, &heading, &strike.fault.stack);
         if let Some((outcome, next)) = &strike.without {
             let heading = format!(

@@ -143,9 +143,9 @@ fn kept_test(folder: &Path, finding: &Finding, evaluation: &Evaluation) -> Optio
     for occurrence in &finding.occurrences {
         let had = occurrence.possible_causes();
         let others = || {
-            evaluation
-                .failing_findings()
-                .filter(|it| it.needs().is_none_or(|needs| had.meet(needs)))
+            evaluation.failing_findings().filter(|it| {
+                it.required_faults_and_settings().is_none_or(|needs| had.satisfies(needs))
+            })
         };
         let own = occurrence.signatures().filter(|failure| {
             finding.profile.has_primary_failure_like(failure)
@@ -158,7 +158,7 @@ fn kept_test(folder: &Path, finding: &Finding, evaluation: &Evaluation) -> Optio
     test.finding = Identity {
         title: finding.title(),
         fixed_settings: finding.trigger.clone().unwrap_or_default().untested,
-        needs: finding.needs().cloned(),
+        needs: finding.required_faults_and_settings().cloned(),
         rate: finding.explanation.rate,
         failures: named.failures,
         consequences: named.consequences,
@@ -201,7 +201,7 @@ impl ShownRun {
             true => {
                 Some("needs the disk model posix: the same scenario passed under ext4".to_owned())
             }
-            false => disk_losses::model_of(faults),
+            false => disk_losses::describe_disk_model(faults),
         };
         facts.extend(model.map(|model| fact("Disks", format!("It {model}."))));
         facts
@@ -214,8 +214,8 @@ impl ShownRun {
             records.filter_map(|fault| Some((fault.installed_time?, fault))).collect();
         began.sort_by_key(|(time, _)| *time);
         let lines = began.into_iter().map(|(time, fault)| {
-            let end = fault.healed_time.map_or("the end".to_owned(), words::moment);
-            format!("{} to {end}: {}", words::moment(time), fault.description)
+            let end = fault.healed_time.map_or("the end".to_owned(), words::format_time);
+            format!("{} to {end}: {}", words::format_time(time), fault.description)
         });
         lines.collect()
     }
@@ -243,8 +243,8 @@ fn settings(info: &RunInfo) -> String {
             .filter(|value| !value.is_null() && !info.ignores(&stored))?;
         Some(format!("{name} {}", value.as_str().map_or_else(|| value.to_string(), str::to_owned)))
     };
-    let services = info.services().map(|services| format!(" ({services})"));
-    let nodes = words::counted(u64::from(info.nodes), "node") + &services.unwrap_or_default();
+    let services = info.services_text().map(|services| format!(" ({services})"));
+    let nodes = words::format_count(u64::from(info.nodes), "node") + &services.unwrap_or_default();
     let all =
         [nodes].into_iter().chain(SETTINGS.iter().filter_map(option)).chain(info.setup.clone());
     all.collect::<Vec<_>>().join("; ")
@@ -336,7 +336,7 @@ impl BugReport<'_> {
 
     /// The first sentence of the page, such as `Invalid: this failure occurred in 4 runs.`
     fn verdict_sentence(&self) -> String {
-        let verdict = match (self.finding.is_failure(), self.finding.accepted()) {
+        let verdict = match (self.finding.is_failure(), self.finding.accepted_label()) {
             (true, _) => "Invalid",
             (false, Some(_)) => "Accepted as a known bug",
             (false, None) => "Possible artefact of the simulation",
@@ -424,7 +424,9 @@ impl BugReport<'_> {
         let trigger = self.finding.describe_trigger().unwrap_or_default();
         format!(
             "It {}{trigger}.",
-            if self.finding.needs().is_some() || trigger.starts_with("occurred") {
+            if self.finding.required_faults_and_settings().is_some()
+                || trigger.starts_with("occurred")
+            {
                 ""
             } else {
                 "was "
@@ -436,7 +438,7 @@ impl BugReport<'_> {
     fn remarks(&self) -> Vec<String> {
         let accepted = self
             .finding
-            .accepted()
+            .accepted_label()
             .into_iter()
             .map(|label| format!("Known issue: {}", label.issue));
         let overload = self.run.iter().filter(|run| run.is_overloaded).map(|_| OVERLOAD.to_owned());

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use logs::pattern::pattern;
+use logs::pattern::strip_numbers;
 use platform::NodeId;
 use record::commands::CommandRecord;
 use report::assertions::Assertions;
@@ -64,19 +64,19 @@ pub(super) fn unusual_lines(
         let ids = nodes.iter().filter_map(|node| NodeId::try_from((*node).to_owned()).ok());
         let usual = BTreeSet::from_iter(
             ids.flat_map(|node| node_log::texts_until(folder, node, healthy_until))
-                .map(|text| pattern(&text)),
+                .map(|text| strip_numbers(&text)),
         );
         let mut alike: BTreeMap<String, Vec<&LogLine>> = BTreeMap::new();
         for line in lines
             .iter()
             .filter(|line| nodes.contains(&line.node.as_str()) && line.time <= end + LATE_LOG_NANOS)
         {
-            alike.entry(pattern(&line.text)).or_default().push(line);
+            alike.entry(strip_numbers(&line.text)).or_default().push(line);
         }
         alike.retain(|pattern, lines| !usual.contains(pattern) || lines[0].level == Level::Error);
         excerpt(service, alike.into_values().collect())
     };
-    run.info.services().unwrap_or_default().split("; ").filter_map(of_service).collect()
+    run.info.services_text().unwrap_or_default().split("; ").filter_map(of_service).collect()
 }
 
 /// Builds the excerpt of `service` from groups of similar log lines, showing the first line of each
@@ -87,7 +87,12 @@ fn excerpt(service: &str, mut kinds: Vec<Vec<&LogLine>>) -> Option<Excerpt> {
     kinds.sort_by_key(|lines| lines[0].time);
     let text = |lines: &Vec<&LogLine>| {
         let again = if lines.len() > 1 { "  [and more such lines]" } else { "" };
-        format!("{}  {}  {}{again}", words::moment(lines[0].time), lines[0].node, lines[0].text)
+        format!(
+            "{}  {}  {}{again}",
+            words::format_time(lines[0].time),
+            lines[0].node,
+            lines[0].text
+        )
     };
     (!kinds.is_empty()).then(|| Excerpt {
         heading: format!("Unusual log lines of {service}"),

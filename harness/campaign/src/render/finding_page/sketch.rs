@@ -22,7 +22,7 @@ struct Bar {
 
 /// Draws the timeline of `failure`: one line per operation, and one per fault that was active
 /// meanwhile. Time runs to the right, and only the order of events is shown, not their distance.
-pub(super) fn lines(failure: &Failure, faults: &[FaultWindow]) -> Vec<String> {
+pub(super) fn draw_timeline(failure: &Failure, faults: &[FaultWindow]) -> Vec<String> {
     let operations = failure.operations();
     let Some(span) =
         failure.span.clone().filter(|_| (1..=OPERATIONS_MAX).contains(&operations.len()))

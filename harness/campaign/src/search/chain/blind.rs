@@ -12,7 +12,7 @@ use tracer::events::Kind;
 use tracer::triggers::{Effect, Scope, Trigger};
 
 use super::catch_up;
-use super::episode::{Cluster, Episode, MOMENT, for_power_loss, millis, step};
+use super::episode::{Cluster, Episode, MOMENT, for_power_loss, random_millis, step};
 use super::faults::{COMMAND, Choice, FaultPool, OUTAGES, SNAPSHOT};
 use crate::search::measured::FAILOVER_MIN;
 
@@ -34,15 +34,15 @@ struct Drawn {
 }
 
 /// Generates one to three overlapping faults; `None` if the menu is empty. With `may_wait`, some wait for events.
-pub(super) fn draw(
+pub(super) fn generate_episode(
     menu: &mut FaultPool,
     cluster: &Cluster<'_>,
     may_wait: bool,
     rng: &mut ChaCha8Rng,
 ) -> Option<Episode> {
-    let first = menu.next(|_| true, rng)?;
+    let first = menu.pick_fault(|_| true, rng)?;
     if first == Choice::CatchUp {
-        return catch_up::draw(cluster, false, rng);
+        return catch_up::generate_episode(cluster, false, rng);
     }
     let least = if first.is_weak() { 2 } else { 1 };
     let count = if cluster.shape.keep_quorum || !first.is_single() {
@@ -57,7 +57,7 @@ pub(super) fn draw(
         let fits = |choice: &Choice| {
             choice.is_single() && !choices.contains(choice) && !(needs_strong && choice.is_weak())
         };
-        choices.extend(menu.next(fits, rng));
+        choices.extend(menu.pick_fault(fits, rng));
     }
     let mut faults =
         Vec::from_iter(choices.iter().filter_map(|choice| variant(choice, cluster, rng)));
@@ -92,14 +92,15 @@ fn is_lone_crash(kind: &str, cluster: &Cluster<'_>) -> bool {
 }
 
 /// An episode with a single fault, which no other fault can prevent. Prefers a strong fault from the menu.
-pub(super) fn single(
+pub(super) fn single_fault_episode(
     menu: &mut FaultPool,
     cluster: &Cluster<'_>,
     rng: &mut ChaCha8Rng,
 ) -> Option<Episode> {
-    let strong = menu.next(|choice| choice.is_single() && !choice.is_weak(), rng);
-    let drawn = variant(&strong.or_else(|| menu.next(Choice::is_single, rng))?, cluster, rng)?;
-    Some(Episode::of(step(
+    let strong = menu.pick_fault(|choice| choice.is_single() && !choice.is_weak(), rng);
+    let drawn =
+        variant(&strong.or_else(|| menu.pick_fault(Choice::is_single, rng))?, cluster, rng)?;
+    Some(Episode::from_step(step(
         Duration::ZERO,
         length(&drawn, cluster, rng),
         drawn.kind,
@@ -154,7 +155,7 @@ fn start(
         if others.iter().any(|other| other.needs_calm()) { MOMENT } else { Duration::ZERO };
     let span = (episode.length + MOMENT).saturating_sub(head_start);
     let span = if rng.random() { span.min(MOMENT * 2) } else { span };
-    Some(head_start + millis(rng, 0..=span.as_millis() as u64))
+    Some(head_start + random_millis(rng, 0..=span.as_millis() as u64))
 }
 
 /// Picks the length of a fault. An outage ends before, around or after a failover. Crashes and commands are often very
@@ -163,19 +164,19 @@ fn length(Drawn { kind, fault }: &Drawn, cluster: &Cluster<'_>, rng: &mut ChaCha
     let awaits_failover = fault.variant().contains("leader") || rng.random_ratio(1, 4);
     let failover = if awaits_failover { cluster.failover } else { FAILOVER_MIN }.as_millis() as u64;
     if let Some(stages) = fault.length_min() {
-        cluster.past_failover(stages + millis(rng, 0..=3_000))
+        cluster.past_failover(stages + random_millis(rng, 0..=3_000))
     } else if is_lone_crash(kind, cluster)
         || (CRASHES.contains(kind) || REPEATED.contains(kind)) && rng.random()
     {
-        millis(rng, 150..=400)
+        random_millis(rng, 150..=400)
     } else if !OUTAGES.contains(kind)
         && !["stuck-disk", "partial", "half-open", "hold"].contains(kind)
     {
-        millis(rng, 1_200..=3_200)
+        random_millis(rng, 1_200..=3_200)
     } else if rng.random_ratio(1, 3) {
-        millis(rng, failover / 2..=failover * 5 / 4)
+        random_millis(rng, failover / 2..=failover * 5 / 4)
     } else {
-        millis(rng, failover + 500..=failover + 3_500)
+        random_millis(rng, failover + 500..=failover + 3_500)
     }
 }
 
@@ -205,7 +206,7 @@ fn at_next_event(timed: &Step, cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) -> O
 }
 
 /// An episode with one leader fault that outlasts the system's timeouts. `None` if the cluster allows no such fault.
-pub(super) fn outage(
+pub(super) fn leader_outage_episode(
     length: Duration,
     cluster: &Cluster<'_>,
     rng: &mut ChaCha8Rng,
@@ -217,7 +218,7 @@ pub(super) fn outage(
         .choose(rng)
         .copied()
         .or_else(|| CRASHES.into_iter().find(|kind| cluster.has(kind)))?;
-    Some(Episode::of(step(
+    Some(Episode::from_step(step(
         Duration::ZERO,
         length,
         kind,

@@ -35,14 +35,18 @@ pub(super) fn is_possible(cluster: &Cluster<'_>) -> bool {
 
 /// Generates the episode. With `is_plain` it has the mildest outage and no crash, so that any targeted fault can be
 /// added.
-pub(super) fn draw(cluster: &Cluster<'_>, is_plain: bool, rng: &mut ChaCha8Rng) -> Option<Episode> {
+pub(super) fn generate_episode(
+    cluster: &Cluster<'_>,
+    is_plain: bool,
+    rng: &mut ChaCha8Rng,
+) -> Option<Episode> {
     let kinds = outages(cluster);
     let kind = *if is_plain { kinds.first() } else { kinds.choose(rng) }
         .filter(|_| is_possible(cluster))?;
     // The node may be the leader.
     let behind = cluster.past_failover(Duration::from_secs(2));
     let length = behind + COMPACTION + MOMENT;
-    let mut episode = Episode::of(step(
+    let mut episode = Episode::from_step(step(
         Duration::ZERO,
         length,
         kind,

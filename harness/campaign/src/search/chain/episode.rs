@@ -39,7 +39,7 @@ pub(super) struct Episode {
 }
 
 impl Episode {
-    pub(super) fn of(step: Step) -> Episode {
+    pub(super) fn from_step(step: Step) -> Episode {
         Episode { length: step.end(), steps: vec![step], ..Episode::default() }
     }
 
@@ -53,21 +53,23 @@ impl Episode {
     pub(super) fn end_with_crash(&mut self, cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) {
         let Some(kind) = cluster.crash_of_all(rng) else { return };
         let (variant, at) = match rng.random_bool(0.6) {
-            true => ("all", self.length + millis(rng, 0..=400)),
-            false => ("leader", self.length.saturating_sub(millis(rng, 0..=LEADER_EARLIER_MAX))),
+            true => ("all", self.length + random_millis(rng, 0..=400)),
+            false => {
+                ("leader", self.length.saturating_sub(random_millis(rng, 0..=LEADER_EARLIER_MAX)))
+            }
         };
         self.add(step(at, MOMENT, kind, variant), at);
     }
 
     /// Shortens the episode to at most `time`.
-    pub(super) fn within(mut self, time: Duration) -> Episode {
+    pub(super) fn shortened_to(mut self, time: Duration) -> Episode {
         self.length = self.length.min(time);
         self.each_step(|step| step.length = step.length.min(time.saturating_sub(step.at)));
         self
     }
 
     /// Sorts the steps, and drops those that have hardly any effect or that conflict with earlier steps.
-    pub(super) fn possible_in(mut self, cluster: &Cluster<'_>) -> Episode {
+    pub(super) fn retain_possible_steps(mut self, cluster: &Cluster<'_>) -> Episode {
         let setting = Setting { cluster: cluster.shape, time_limit: Duration::MAX, seed: 0 };
         let is_left_out = |step: &Step| {
             Choice::of(step, cluster.shape)
@@ -168,7 +170,7 @@ impl<'a> Cluster<'a> {
         let is_possible = self.is_simulated
             && self.has(kind.name)
             && !(takes_quorum && self.shape.keep_quorum)
-            && nemesis::faults::trigger(kind, &variant, self.shape.nodes).is_ok();
+            && nemesis::faults::parse_trigger(kind, &variant, self.shape.nodes).is_ok();
         is_possible.then(|| step(at, length, kind.name, &variant))
     }
 }
@@ -177,7 +179,7 @@ pub(super) fn step(at: Duration, length: Duration, fault: &str, variant: &str) -
     Step { at, length, fault: fault.to_owned(), variant: Some(variant.to_owned()), seed: None }
 }
 
-pub(super) fn millis(rng: &mut ChaCha8Rng, range: RangeInclusive<u64>) -> Duration {
+pub(super) fn random_millis(rng: &mut ChaCha8Rng, range: RangeInclusive<u64>) -> Duration {
     Duration::from_millis(rng.random_range(range))
 }
 

@@ -55,7 +55,7 @@ impl Choice {
 
     pub(in crate::search) fn of(step: &Step, shape: ClusterShape) -> Option<Choice> {
         let spec = step.spec().ok()?;
-        Some(match spec.fault(shape, 0).ok()?.length_min() {
+        Some(match spec.resolve_fault(shape, 0).ok()?.length_min() {
             _ if step.fault == COMMAND => Choice::Command(step.variant.clone()?),
             Some(_) => Choice::Staged(spec.kind.name),
             None => Choice::Plain(spec.kind.name),
@@ -141,7 +141,7 @@ impl FaultPool {
     }
 
     /// Picks a random fault that fits, and halves its weight for the rest of the run.
-    pub(super) fn next(
+    pub(super) fn pick_fault(
         &mut self,
         fits: impl Fn(&Choice) -> bool,
         rng: &mut ChaCha8Rng,

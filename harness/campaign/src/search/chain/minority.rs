@@ -30,11 +30,11 @@ const LASTING: [&str; 10] = [
 
 /// The length of a fault that tests this limit.
 pub(in crate::search) fn length(limit: &Limit) -> Duration {
-    limit.failover().unwrap_or_default() + PROOF
+    limit.failover_time().unwrap_or_default() + PROOF
 }
 
 /// Generates the episode. `None` if the cluster allows no fault to which the limit applies.
-pub(super) fn draw(
+pub(super) fn generate_episode(
     limit: &Limit,
     menu: &mut FaultPool,
     cluster: &Cluster<'_>,
@@ -42,7 +42,7 @@ pub(super) fn draw(
 ) -> Option<Episode> {
     let is_meant = |kind: &str| limit.fault_kind().map_or(LASTING.contains(&kind), |it| it == kind);
     let Choice::Plain(kind) =
-        menu.next(|it| matches!(it, Choice::Plain(kind) if is_meant(kind)), rng)?
+        menu.pick_fault(|it| matches!(it, Choice::Plain(kind) if is_meant(kind)), rng)?
     else {
         return None;
     };
@@ -53,5 +53,5 @@ pub(super) fn draw(
     let aims = rng.random_ratio(2, 3);
     let aimed = Vec::from_iter(variants.iter().filter(|it| aims && it.contains("leader")));
     let variant = aimed.choose(rng).copied().or_else(|| variants.choose(rng))?;
-    Some(Episode::of(step(Duration::ZERO, length(limit), kind, variant)))
+    Some(Episode::from_step(step(Duration::ZERO, length(limit), kind, variant)))
 }

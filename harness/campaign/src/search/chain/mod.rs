@@ -31,7 +31,7 @@ use runner::run::prepare::resolved::ENDING_LEAD;
 use runner::run::spec::Ending;
 use runner::scenario::Step;
 
-use self::episode::{Cluster, Episode, MOMENT, millis, step};
+use self::episode::{Cluster, Episode, MOMENT, random_millis, step};
 use self::faults::{Choice, FaultPool};
 use super::plan::Technique;
 use super::sites::{Cause, Opening, Site, Sites, Timing, Window};
@@ -170,22 +170,25 @@ impl Episodes<'_> {
             return self.upgrade.take();
         }
         let episode = match (self.outage.take(), self.outline.purpose) {
-            (Some(outage), _) => blind::outage(outage, &self.cluster, rng),
-            (_, Purpose::Verdict) => blind::single(&mut self.menu, &self.cluster, rng),
-            (_, Purpose::OneKind(_)) => {
-                self.surveyed.pop().or_else(|| blind::single(&mut self.menu, &self.cluster, rng))
+            (Some(outage), _) => blind::leader_outage_episode(outage, &self.cluster, rng),
+            (_, Purpose::Verdict) => {
+                blind::single_fault_episode(&mut self.menu, &self.cluster, rng)
             }
+            (_, Purpose::OneKind(_)) => self
+                .surveyed
+                .pop()
+                .or_else(|| blind::single_fault_episode(&mut self.menu, &self.cluster, rng)),
             (_, Purpose::CatchUp) if self.outline.chooser.allows(&Choice::CatchUp.switch()) => {
-                catch_up::draw(&self.cluster, is_sure, rng)
+                catch_up::generate_episode(&self.cluster, is_sure, rng)
             }
             (_, Purpose::Minority(limit)) => {
-                minority::draw(limit, &mut self.menu, &self.cluster, rng)
+                minority::generate_episode(limit, &mut self.menu, &self.cluster, rng)
             }
             _ if is_sure && self.surveyed.is_empty() => None,
-            (_, Purpose::Storm(_)) => storm::draw(&self.cluster, &self.techniques, rng),
+            (_, Purpose::Storm(_)) => storm::generate_episode(&self.cluster, &self.techniques, rng),
             _ => self.surveyed.pop().or_else(|| self.window(rng)),
         };
-        episode.or_else(|| blind::draw(&mut self.menu, &self.cluster, !is_sure, rng))
+        episode.or_else(|| blind::generate_episode(&mut self.menu, &self.cluster, !is_sure, rng))
     }
 
     fn window(&mut self, rng: &mut ChaCha8Rng) -> Option<Episode> {
@@ -207,9 +210,12 @@ impl Episodes<'_> {
         let comes_again =
             |site: &Site, cause: &Cause| cause.timing != Timing::Early && fits(site, cause);
         let mut attempt = || {
-            let opening = self.first.take().or_else(|| sites.draw(windows, comes_again, rng))?;
-            let episode =
-                windows::draw(sites, opening, fits, &self.cluster, rng)?.possible_in(&self.cluster);
+            let opening = self
+                .first
+                .take()
+                .or_else(|| sites.pick_targeted_fault(windows, comes_again, rng))?;
+            let episode = windows::generate_episode(sites, opening, fits, &self.cluster, rng)?
+                .retain_possible_steps(&self.cluster);
             // A cause may be from another number of nodes, or conflict with the window.
             opening.cause.steps.iter().all(|step| episode.steps.contains(step)).then_some(episode)
         };
@@ -229,7 +235,7 @@ pub(super) fn draw(
     let cluster = Cluster::new(outline, &trial.spec);
     let restart = RESTARTS.into_iter().find(|kind| outline.upgrades && cluster.has(kind));
     let upgrade = restart.and_then(|kind| {
-        Some(Episode::of(step(
+        Some(Episode::from_step(step(
             Duration::ZERO,
             EPISODE_MIN,
             kind,
@@ -248,12 +254,13 @@ pub(super) fn draw(
         taken: BTreeSet::new(),
         techniques: BTreeSet::new(),
     };
-    let given_end = space.names("time-limit").then(|| trial.spec.time_limit.saturating_sub(END));
+    let given_end =
+        space.has_values_for("time-limit").then(|| trial.spec.time_limit.saturating_sub(END));
     let latest_end = given_end.unwrap_or(length_max.saturating_sub(END));
-    let mut at = START + millis(rng, 0..=400);
+    let mut at = START + random_millis(rng, 0..=400);
     // An adapter file that names an interval asks for as much rest between faults.
     let mut pause =
-        if space.names("interval") { PAUSE.max(trial.spec.interval / 2) } else { PAUSE };
+        if space.has_values_for("interval") { PAUSE.max(trial.spec.interval / 2) } else { PAUSE };
     match purpose {
         Purpose::Survey(done) => {
             episodes.surveyed =
@@ -263,7 +270,7 @@ pub(super) fn draw(
         // The first fault outlasts a failover, so that it also measures the failover.
         Purpose::OneKind(_) => {
             let length = episodes.cluster.past_failover(Duration::from_millis(2_500));
-            episodes.surveyed.extend(blind::outage(length, &episodes.cluster, rng));
+            episodes.surveyed.extend(blind::leader_outage_episode(length, &episodes.cluster, rng));
         }
         Purpose::Windows(first) => {
             episodes.first = Some(first);
@@ -307,7 +314,10 @@ pub(super) fn draw(
                 || matches!(purpose, Purpose::Storm(_)));
         let is_sure = needs_sure_fault && !may_wait && episodes.first.is_none();
         let Some(episode) = episodes.next(is_sure, rng) else { break };
-        let episode = episode.within(latest_end - at).possible_in(&episodes.cluster).moved_by(at);
+        let episode = episode
+            .shortened_to(latest_end - at)
+            .retain_possible_steps(&episodes.cluster)
+            .moved_by(at);
         if episode.steps.is_empty() {
             continue;
         }
@@ -315,7 +325,7 @@ pub(super) fn draw(
         chain.attempts.extend(episode.attempts);
         steps.extend(episode.steps);
         end = at + episode.length;
-        at = end + pause + millis(rng, 20..=200);
+        at = end + pause + random_millis(rng, 20..=200);
     }
     if let Purpose::Survey(done) = purpose {
         let left = episodes.surveyed.len();

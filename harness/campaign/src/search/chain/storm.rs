@@ -72,7 +72,7 @@ pub(super) fn techniques(cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) -> BTreeSe
 }
 
 /// Generates an election storm. `None` if the cluster allows none of the faults of these techniques.
-pub(super) fn draw(
+pub(super) fn generate_episode(
     cluster: &Cluster<'_>,
     techniques: &BTreeSet<Technique>,
     rng: &mut ChaCha8Rng,

@@ -19,7 +19,7 @@ pub(super) fn episodes(cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) -> Vec<Episo
             .filter(|fault| fault.length_min().is_none() && cluster.has(kind));
         let variant =
             faults.map(|fault| fault.variant()).find(|own| own.starts_with(start_of_variant))?;
-        Some(Episode::of(step(Duration::ZERO, length, kind, &variant)))
+        Some(Episode::from_step(step(Duration::ZERO, length, kind, &variant)))
     };
     let usual = [
         plain("partition", "leader, both", long),
@@ -27,12 +27,12 @@ pub(super) fn episodes(cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) -> Vec<Episo
         plain("kill", "one", long),
         plain("transfer", "anybody", MOMENT),
         plain("snapshot", "any", MOMENT),
-        catch_up::draw(cluster, true, rng).filter(|_| cluster.has("snapshot")),
+        catch_up::generate_episode(cluster, true, rng).filter(|_| cluster.has("snapshot")),
         plain("membership", "shrink", long),
     ];
     let commands = cluster
         .commands
         .iter()
-        .map(|name| Episode::of(step(Duration::ZERO, MOMENT, COMMAND, name)));
+        .map(|name| Episode::from_step(step(Duration::ZERO, MOMENT, COMMAND, name)));
     usual.into_iter().flatten().chain(commands).collect()
 }

@@ -88,7 +88,7 @@ fn chain(
 }
 
 fn windows<'a>(sites: &'a Sites, key: &str, window: Window) -> Purpose<'a> {
-    let openings = sites.get(key).unwrap().openings(|_| true);
+    let openings = sites.get(key).unwrap().targeted_faults(|_| true);
     Purpose::Windows(openings.into_iter().find(|opening| opening.window == window).unwrap())
 }
 
@@ -123,8 +123,9 @@ fn a_cause_after_which_its_site_stays_away_loses_its_turns() {
     let mut sites = sites();
     let turns = |sites: &Sites| {
         let mut rng = ChaCha8Rng::seed_from_u64(1);
-        let drawn =
-            (0..300).map(|_| sites.draw(&[Window::Stall], |site, _| site.name != "log", &mut rng));
+        let drawn = (0..300).map(|_| {
+            sites.pick_targeted_fault(&[Window::Stall], |site, _| site.name != "log", &mut rng)
+        });
         drawn.filter(|opening| opening.unwrap().site.name == "installed").count()
     };
     let before = turns(&sites);
@@ -166,7 +167,8 @@ fn every_site_gets_all_its_windows_in_turn() {
     let mut sites = sites();
     let mut rng = ChaCha8Rng::seed_from_u64(1);
     for _ in 0..400 {
-        let attempt = attempt(sites.draw(&Window::ALL, |_, _| true, &mut rng).unwrap());
+        let attempt =
+            attempt(sites.pick_targeted_fault(&Window::ALL, |_, _| true, &mut rng).unwrap());
         sites.count_try(&attempt.site, attempt.window);
         sites.count_result(&attempt, true);
     }

@@ -10,7 +10,7 @@ use tracer::events::Kind;
 use tracer::triggers::{Effect, Scope, Trigger, Whose};
 
 use super::Attempt;
-use super::episode::{Cluster, Episode, MOMENT, for_power_loss, millis, step};
+use super::episode::{Cluster, Episode, MOMENT, for_power_loss, random_millis, step};
 use crate::search::sites::{Cause, Opening, Site, Sites, Window};
 
 /// A fault to inject at an injection point. Listing a choice twice doubles its probability.
@@ -73,7 +73,7 @@ const GATHERING: Duration = Duration::from_millis(600);
 
 /// Generates an episode with this targeted fault, and with crashes at further injection points that fit. If the cluster
 /// does not allow the fault, the point gets another kind of fault.
-pub(super) fn draw(
+pub(super) fn generate_episode(
     sites: &Sites,
     Opening { site, window, cause }: Opening<'_>,
     fits: impl Fn(&Site, &Cause) -> bool,
@@ -82,32 +82,43 @@ pub(super) fn draw(
 ) -> Option<Episode> {
     let target = Target { site, cause, cluster };
     let others = Window::ALL.into_iter().filter(|other| *other != Window::Interrupted);
-    std::iter::once(window).chain(others).filter(|window| site.has(*window)).find_map(|window| {
-        let mut episode = Episode::default();
-        for step in &cause.steps {
-            episode.add(step.clone(), step.at);
-        }
-        let step = match window {
-            Window::Crash => target.hit(&CRASHES, &mut episode, rng),
-            Window::Interrupted => target.hit(&INTERRUPTIONS, &mut episode, rng),
-            Window::Disruption => target.hit(&DISRUPTIONS, &mut episode, rng),
-            Window::Stall => target.stall(&mut episode, rng),
-            Window::Together => target.gather(&mut episode, rng),
-        }?;
-        episode.attempts.push(Attempt { site: site.key(), window, cause: Some(cause.key()), step });
-        match window {
-            Window::Crash if !cluster.shape.keep_quorum => {
-                let is_other =
-                    |other: &Site, own: &Cause| !std::ptr::eq(other, site) && fits(other, own);
-                target.add_crashes(sites.due_for_crash(cause, is_other, rng), &mut episode, rng);
+    std::iter::once(window).chain(others).filter(|window| site.supports_window(*window)).find_map(
+        |window| {
+            let mut episode = Episode::default();
+            for step in &cause.steps {
+                episode.add(step.clone(), step.at);
             }
-            Window::Stall | Window::Disruption if rng.random_bool(FOLLOWED_SHARE) => {
-                episode.end_with_crash(cluster, rng);
+            let step = match window {
+                Window::Crash => target.hit(&CRASHES, &mut episode, rng),
+                Window::Interrupted => target.hit(&INTERRUPTIONS, &mut episode, rng),
+                Window::Disruption => target.hit(&DISRUPTIONS, &mut episode, rng),
+                Window::Stall => target.stall(&mut episode, rng),
+                Window::Together => target.gather(&mut episode, rng),
+            }?;
+            episode.attempts.push(Attempt {
+                site: site.key(),
+                window,
+                cause: Some(cause.key()),
+                step,
+            });
+            match window {
+                Window::Crash if !cluster.shape.keep_quorum => {
+                    let is_other =
+                        |other: &Site, own: &Cause| !std::ptr::eq(other, site) && fits(other, own);
+                    target.add_crashes(
+                        sites.due_for_crash(cause, is_other, rng),
+                        &mut episode,
+                        rng,
+                    );
+                }
+                Window::Stall | Window::Disruption if rng.random_bool(FOLLOWED_SHARE) => {
+                    episode.end_with_crash(cluster, rng);
+                }
+                _ => {}
             }
-            _ => {}
-        }
-        Some(episode)
-    })
+            Some(episode)
+        },
+    )
 }
 
 /// An injection point, and the cause that leads to it. The methods that add a targeted fault return the step that waits
@@ -190,7 +201,7 @@ impl Target<'_> {
         // The other threads of the node may go on for a moment. No step must come between the two.
         let latest = if self.cause.steps.is_empty() && rng.random_bool(0.5) { 450 } else { 0 };
         let cut = step(
-            millis(rng, 0..=latest),
+            random_millis(rng, 0..=latest),
             self.cluster.past_failover(CUT),
             "partition",
             "same, both",

@@ -69,7 +69,7 @@ impl Cause {
     }
 
     /// A score for how often per second this cause lets a fault hit its injection point.
-    pub(super) fn worth(&self) -> f64 {
+    pub(super) fn hit_rate_score(&self) -> f64 {
         let hits = f64::from(self.hits);
         let chance = hits / (hits + 1.0 + MISS_WEIGHT * f64::from(self.misses));
         let factor = match self.timing {
@@ -83,7 +83,7 @@ impl Cause {
     }
 
     /// The kind of the cause's fault, if the cause is a single admin command.
-    pub(super) fn command(&self) -> Option<&str> {
+    pub(super) fn admin_command_kind(&self) -> Option<&str> {
         let [only] = &self.steps[..] else { return None };
         Some(only.fault.as_str()).filter(|kind| COMMANDS.contains(kind))
     }
@@ -127,7 +127,8 @@ impl Cause {
         trial: &GeneratedCase,
         options: &BTreeMap<String, String>,
     ) -> bool {
-        let has_part = |name: &str| combined::parts(&trial.spec.workload).any(|own| own == name);
+        let has_part =
+            |name: &str| combined::workload_names(&trial.spec.workload).any(|own| own == name);
         self.options.iter().all(|(name, value)| options.get(name) == Some(value))
             && self.needed_workloads().all(has_part)
     }

@@ -144,11 +144,12 @@ impl Source<'_> {
         for group in groups.into_values() {
             let rank = |(call, name): &(&Call, &str)| {
                 let is_new = known.get(&key(Kind::Call, name)).is_none();
-                (coverage.count(call.function), is_new, name.contains(['{', '<']))
+                (coverage.calling_run_count(call.function), is_new, name.contains(['{', '<']))
             };
             let Some((call, name)) = group.iter().copied().min_by_key(rank) else { continue };
             let is_rare = |(other, _): &&(&Call, &str)| {
-                coverage.count(other.function) <= 2 * coverage.count(call.function)
+                coverage.calling_run_count(other.function)
+                    <= 2 * coverage.calling_run_count(call.function)
             };
             let weight = (group.iter().filter(is_rare).count().min(BURST_MAX) as f64).sqrt();
             let same = self.observed.calls.iter().filter(|other| other.function == call.function);
@@ -166,7 +167,7 @@ impl Source<'_> {
             let time = occurrence.time.as_nanos() as u64;
             let sample = self.roles.iter().rfind(|sample| sample.time <= time);
             let role = sample.and_then(|sample| sample.nodes.get(&NodeId(occurrence.node)));
-            role.is_some_and(|role| role.leads())
+            role.is_some_and(|role| role.is_leader())
         };
         Some(Site {
             kind,
@@ -227,7 +228,9 @@ impl Source<'_> {
         for cause in found {
             causes.entry(cause.key()).or_insert_with(|| Cause {
                 options: self.options.clone(),
-                workloads: combined::parts(&self.trial.spec.workload).map(str::to_owned).collect(),
+                workloads: combined::workload_names(&self.trial.spec.workload)
+                    .map(str::to_owned)
+                    .collect(),
                 hits: 1,
                 ..cause
             });

@@ -65,7 +65,7 @@ pub(super) struct Site {
 }
 
 fn key(kind: Kind, name: &str) -> String {
-    format!("{} {name}", kind.word())
+    format!("{} {name}", kind.keyword())
 }
 
 impl Site {
@@ -73,12 +73,14 @@ impl Site {
         key(self.kind, &self.name)
     }
 
-    pub(super) fn has(&self, window: Window) -> bool {
+    pub(super) fn supports_window(&self, window: Window) -> bool {
         match window {
             Window::Crash | Window::Disruption => true,
             Window::Stall => self.kind != Kind::Role,
             Window::Together => self.kind != Kind::Role && self.is_on_all,
-            Window::Interrupted => self.causes.values().any(|cause| cause.command().is_some()),
+            Window::Interrupted => {
+                self.causes.values().any(|cause| cause.admin_command_kind().is_some())
+            }
         }
     }
 
@@ -93,15 +95,16 @@ impl Site {
 
     /// The causes that are about as good as the best cause of this point.
     fn good_causes(&self) -> impl Iterator<Item = &Cause> {
-        let best = self.causes.values().map(Cause::worth).fold(0.0, f64::max);
-        self.causes.values().filter(move |cause| cause.worth() >= best * WORTH_MIN)
+        let best = self.causes.values().map(Cause::hit_rate_score).fold(0.0, f64::max);
+        self.causes.values().filter(move |cause| cause.hit_rate_score() >= best * WORTH_MIN)
     }
 
     /// The targeted faults for this point, each with the best cause that fits, and one for each admin command. Startup
     /// code and a running node may do the same to a file in different code, so every second try avoids a restart if it
     /// can.
-    pub(super) fn openings(&self, fits: impl Fn(&Cause) -> bool) -> Vec<Opening<'_>> {
-        let by_worth = |one: &&Cause, other: &&Cause| one.worth().total_cmp(&other.worth());
+    pub(super) fn targeted_faults(&self, fits: impl Fn(&Cause) -> bool) -> Vec<Opening<'_>> {
+        let by_worth =
+            |one: &&Cause, other: &&Cause| one.hit_rate_score().total_cmp(&other.hit_rate_score());
         let best = self.good_causes().filter(|cause| fits(cause)).max_by(by_worth);
         let without_start = self.causes.values().filter(|cause| !cause.has_start() && fits(cause));
         let second = without_start.max_by(by_worth).filter(|_| best.is_some_and(Cause::has_start));
@@ -110,12 +113,14 @@ impl Site {
             Some(Opening { site: self, window, cause: second.filter(|_| is_second_try).or(best)? })
         };
         let windows = Window::ALL.into_iter().filter(|window| *window != Window::Interrupted);
-        let usual = windows.filter(|window| self.has(*window)).filter_map(opening);
+        let usual = windows.filter(|window| self.supports_window(*window)).filter_map(opening);
         // Each node waits in this window, so a site that came by chance would waste many faults.
         let usual = usual
             .filter(|opening| opening.window != Window::Together || opening.cause.is_reliable());
-        let commands =
-            self.causes.values().filter(|cause| cause.command().is_some() && fits(cause));
+        let commands = self
+            .causes
+            .values()
+            .filter(|cause| cause.admin_command_kind().is_some() && fits(cause));
         usual
             .chain(commands.map(|cause| Opening { site: self, window: Window::Interrupted, cause }))
             .collect()
@@ -128,10 +133,12 @@ impl Site {
             own.misses = count(own.misses, other.misses);
             own.merge(other);
         });
-        let mut worths: Vec<f64> = self.causes.values().map(Cause::worth).collect();
+        let mut worths: Vec<f64> = self.causes.values().map(Cause::hit_rate_score).collect();
         worths.sort_by(|one, other| other.total_cmp(one));
         if let Some(least) = worths.get(CAUSES_MAX - 1) {
-            self.causes.retain(|_, cause| cause.worth() >= *least || cause.command().is_some());
+            self.causes.retain(|_, cause| {
+                cause.hit_rate_score() >= *least || cause.admin_command_kind().is_some()
+            });
         }
         self.is_on_leader |= other.is_on_leader;
         self.is_on_all |= other.is_on_all;
@@ -171,8 +178,9 @@ fn upper_folders(path: &str) -> &str {
 impl<'a> Opening<'a> {
     fn group(&self) -> Group<'a> {
         let Opening { site, window, cause } = *self;
-        let kind = if site.kind.is_of_file() { "files" } else { site.kind.word() };
-        if let Some(command) = cause.command().filter(|_| window == Window::Interrupted) {
+        let kind = if site.kind.is_of_file() { "files" } else { site.kind.keyword() };
+        if let Some(command) = cause.admin_command_kind().filter(|_| window == Window::Interrupted)
+        {
             return Group { class: Class { window, kind: command }, name: kind };
         }
         let name = match site.kind {
@@ -193,7 +201,7 @@ impl<'a> Opening<'a> {
             _ => 1.0,
         };
         let novelty = if site.tries.is_empty() { UNTRIED_FACTOR } else { 1.0 };
-        site.weight * factor * novelty * cause.worth() / (1.0 + site.tries(window)).powi(2)
+        site.weight * factor * novelty * cause.hit_rate_score() / (1.0 + site.tries(window)).powi(2)
     }
 }
 
@@ -219,13 +227,13 @@ impl Sites {
     }
 
     /// Picks one of these kinds of targeted fault, at an injection point with a cause that fits.
-    pub(super) fn draw(
+    pub(super) fn pick_targeted_fault(
         &self,
         windows: &[Window],
         fits: impl Fn(&Site, &Cause) -> bool,
         rng: &mut ChaCha8Rng,
     ) -> Option<Opening<'_>> {
-        let all = self.0.values().flat_map(|site| site.openings(|cause| fits(site, cause)));
+        let all = self.0.values().flat_map(|site| site.targeted_faults(|cause| fits(site, cause)));
         let all: Vec<Opening<'_>> =
             all.filter(|opening| windows.contains(&opening.window)).collect();
         let mut groups: BTreeMap<Group<'_>, f64> = BTreeMap::new();
@@ -316,7 +324,7 @@ impl Sites {
     /// The progress of each kind of targeted fault that some injection point can have.
     pub(super) fn progress(&self) -> Vec<Progress> {
         let progress = |window: Window| {
-            let sites = || self.0.values().filter(move |site| site.has(window));
+            let sites = || self.0.values().filter(move |site| site.supports_window(window));
             let opened = sites().filter(|site| site.opened.contains(&window)).count();
             Progress { window, opened, all: sites().count() }
         };
@@ -329,7 +337,7 @@ impl Sites {
         let is_open = |site: &Site| {
             site.tries.is_empty()
                 && site
-                    .openings(|_| true)
+                    .targeted_faults(|_| true)
                     .iter()
                     .any(|opening| used.is_empty() || used.contains(&opening.window))
         };
@@ -337,7 +345,7 @@ impl Sites {
     }
 
     /// The progress as text, such as `120 of 3,400 injection points had a fault`. `None` without injection points.
-    pub(super) fn totals(&self) -> Option<String> {
+    pub(super) fn totals_text(&self) -> Option<String> {
         let hit = self.0.values().filter(|site| !site.opened.is_empty()).count();
         let [hit, all] = [hit, self.0.len()].map(|count| report::words::count(count as u64));
         (!self.0.is_empty()).then(|| format!("{hit} of {all} injection points had a fault"))

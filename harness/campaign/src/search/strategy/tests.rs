@@ -3,7 +3,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use runner::run::combined;
-use runner::run::prepare::fit::refusal;
+use runner::run::prepare::fit::refusal_reason;
 use runner::run::prepare::subject::Subject;
 
 use super::*;
@@ -19,7 +19,7 @@ impl Search {
     fn step(&mut self, corpus: &mut Corpus) -> Job {
         let world = self.free_world(corpus, Duration::MAX).unwrap();
         let job = self.next(corpus, world, Duration::MAX);
-        corpus.pairs.add_acted(&self.started[&job.name].chosen());
+        corpus.pairs.add_acted(&self.started[&job.name].freely_chosen_switches());
         self.occupy(&job);
         if self.plan.places == Places::Jobs(1) {
             self.release(&job, Duration::from_secs(1));
@@ -111,7 +111,7 @@ fn only_the_store_is_searched_with_local_reads() {
         let jobs: Vec<Job> = (0..40).map(|_| search.step(&mut corpus)).collect();
         let local = jobs.iter().filter(|job| has(job, "--read-mode=local"));
         let workloads: BTreeSet<_> =
-            local.flat_map(|job| combined::parts(&job.spec.workload)).collect();
+            local.flat_map(|job| combined::workload_names(&job.spec.workload)).collect();
         assert_eq!(workloads.len(), expected);
     }
 }
@@ -130,8 +130,8 @@ fn both_worlds_have_faults_of_packets() {
 #[test]
 fn a_search_of_simulated_runs_explores_no_replicas() {
     let plan = |world| Plan { space: built_in("store"), ..search(world, 1).plan };
-    assert!(plan(None).explores());
-    assert!(!plan(Some(World::Sealed)).explores());
+    assert!(plan(None).should_explore_replicas());
+    assert!(!plan(Some(World::Sealed)).should_explore_replicas());
 }
 
 #[test]
@@ -139,7 +139,8 @@ fn a_machine_without_simulations_makes_real_runs() {
     let mut search = search(None, 2);
     let mut corpus = Corpus::default();
     let [simulated, real] = [(); 2].map(|()| search.step(&mut corpus));
-    let [simulated, real] = [simulated, real].map(|job| search.ended(&job.name).unwrap().trial);
+    let [simulated, real] =
+        [simulated, real].map(|job| search.record_job_end(&job.name).unwrap().trial);
     assert!(!search.gives_up_simulation(&real, true));
     assert!(search.gives_up_simulation(&simulated, true));
     assert!((0..5).all(|_| has(&search.step(&mut corpus), "--world=real")));
@@ -165,7 +166,7 @@ fn a_continued_search_goes_on_as_if_it_had_not_ended() {
 fn a_simulation_that_has_worked_is_given_up_after_three_failures_in_a_row() {
     let mut search = search(None, 2);
     let job = search.step(&mut Corpus::default());
-    let simulated = search.ended(&job.name).unwrap().trial;
+    let simulated = search.record_job_end(&job.name).unwrap().trial;
     let failures = [false, true, true, false, true, true, true, true];
     let given_up = failures.map(|has_failed| search.gives_up_simulation(&simulated, has_failed));
     assert_eq!(given_up, [false, false, false, false, false, false, true, false]);
@@ -233,7 +234,7 @@ fn every_run_is_one_that_the_adapter_file_accepts() {
     assert!(kinds(&jobs).is_subset(&["kill", "partition", "none"].into()));
     for Job { spec, .. } in jobs {
         let spec = spec.adapter(&path);
-        assert_eq!(refusal(&spec), None, "{spec:?}");
+        assert_eq!(refusal_reason(&spec), None, "{spec:?}");
     }
 }
 
@@ -263,7 +264,7 @@ fn the_first_runs_have_every_workload() {
     for _ in 0..runs {
         let Job { spec, .. } = search.step(&mut corpus);
         assert!(spec.episodes);
-        missing.retain(|name| combined::parts(&spec.workload).all(|part| part != *name));
+        missing.retain(|name| combined::workload_names(&spec.workload).all(|part| part != *name));
     }
     assert_eq!(missing, [""; 0]);
 }
@@ -314,7 +315,7 @@ fn later_runs_avoid_each_trigger_of_a_failure() {
     let mut failed = 0;
     for _ in 0..40 {
         let job = search.step(&mut corpus);
-        let switches = search.ended(&job.name).unwrap().switches;
+        let switches = search.record_job_end(&job.name).unwrap().switches;
         let trigger = triggers.intersection(&switches).next().cloned();
         let failures = Vec::from_iter(trigger.map(|it| Seen::example("").or_trigger(Some(it))));
         corpus.steering.add_run(&switches, &failures);
@@ -329,7 +330,7 @@ fn a_run_that_reached_an_assertion_is_varied_and_one_with_a_new_log_line_is_not(
         let mut search = search(Some(World::Sealed), 1);
         let mut corpus = Corpus::default();
         let first = search.step(&mut corpus);
-        let mut trial = search.ended(&first.name).unwrap().trial;
+        let mut trial = search.record_job_end(&first.name).unwrap().trial;
         trial.spec.rate = 1.0;
         assert_eq!(corpus.learn_behaviour(trial, BTreeSet::from([behaviour])), 1);
         let later: Vec<Job> = (0..40).map(|_| search.step(&mut corpus)).collect();
@@ -405,7 +406,7 @@ fn after_a_failure_most_runs_keep_the_workload_without_its_guilty_operation() {
     let mut failed = 0;
     for number in 0..120 {
         let job = search.step(&mut corpus);
-        let switches = search.ended(&job.name).unwrap().switches;
+        let switches = search.record_job_end(&job.name).unwrap().switches;
         let failures = Vec::from_iter(guilty.is_subset(&switches).then(|| Seen::example("")));
         corpus.steering.add_run(&switches, &failures);
         if number == 40 {
@@ -426,7 +427,7 @@ fn each_feature_soon_meets_a_catch_up_and_most_runs_have_three_nodes() {
     let mut usual = 0;
     for _ in 0..60 {
         let job = search.step(&mut corpus);
-        let switches = search.ended(&job.name).unwrap().switches;
+        let switches = search.record_job_end(&job.name).unwrap().switches;
         if example("fault:catch-up setting:--snapshot-entries=20").is_subset(&switches) {
             missing = &missing - &switches;
         }

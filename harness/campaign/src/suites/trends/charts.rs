@@ -94,7 +94,7 @@ fn axis(top: &str) -> Markup {
 
 /// The share of the scheduled operations in each bin, and last the share that was not served.
 fn shares(distribution: &Distribution) -> Vec<f64> {
-    let Some(served) = distribution.served() else { return Vec::new() };
+    let Some(served) = distribution.served_latencies() else { return Vec::new() };
     let mut counts = vec![0; BINS as usize];
     for (latency, count) in served.counts() {
         let bin = (latency as f64 / LOWEST_NS).log10() * BINS_PER_DECADE as f64;

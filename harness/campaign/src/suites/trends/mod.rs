@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use maud::{Markup, html};
 use report::metrics::Phase;
 use report::words;
-use systems::seed::stream;
+use systems::seed::stream_seed;
 
 use self::charts::Point;
 use super::record::Record;
@@ -32,7 +32,7 @@ pub(super) struct Named<'a> {
 }
 
 fn anchor(case: &str) -> String {
-    format!("case-{:x}", stream(0, case))
+    format!("case-{:x}", stream_seed(0, case))
 }
 
 /// The link to a case from the page of a suite run.
@@ -52,7 +52,7 @@ pub(super) fn render<'a>(suite: &str, nights: impl Iterator<Item = Named<'a>>) -
             p.run { a href="index.html" { "All suite runs" } }
             h1 { (title) }
             p.summary {
-                (words::counted(cases.len() as u64, "case")) " in " (words::counted(nights.len() as u64, "suite run")) ". "
+                (words::format_count(cases.len() as u64, "case")) " in " (words::format_count(nights.len() as u64, "suite run")) ". "
                 "A dot is the median of the samples of one suite run, its bar covers their middle \
                  half, and ✕ marks a regression."
             }
@@ -119,7 +119,7 @@ impl<'a> Case<'a> {
                     }
                 }
                 @if left_out > 0 {
-                    p.note { "record.json has " (words::counted(left_out as u64, "further metric")) "." }
+                    p.note { "record.json has " (words::format_count(left_out as u64, "further metric")) "." }
                 }
             }
         }

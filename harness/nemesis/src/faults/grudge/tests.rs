@@ -15,7 +15,7 @@ fn nodes(count: u16) -> Vec<NodeId> {
 fn draw_one(shape: PartitionShape, direction: Direction, count: u16, seed: u64) -> Grudge {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let leader = Some(NodeId(count));
-    grudge(shape, direction, &nodes(count), leader, &mut rng).expect("enough nodes")
+    random_grudge(shape, direction, &nodes(count), leader, &mut rng).expect("enough nodes")
 }
 
 /// Calls `check` for every shape and direction, every number of nodes that allows it, and some
@@ -89,7 +89,7 @@ fn the_same_seed_gives_the_same_grudge_in_any_order_of_nodes() {
         let mut reversed = nodes(count);
         reversed.reverse();
         let mut rng = ChaCha8Rng::seed_from_u64(7);
-        let again = grudge(shape, direction, &reversed, Some(NodeId(count)), &mut rng);
+        let again = random_grudge(shape, direction, &reversed, Some(NodeId(count)), &mut rng);
         assert_eq!(again, Ok(draw_one(shape, direction, count, 7)));
     });
 }
@@ -169,11 +169,13 @@ fn the_description_names_the_sides() {
 fn too_few_nodes_and_an_unknown_leader_are_errors() {
     let mut rng = ChaCha8Rng::seed_from_u64(0);
     let three = nodes(3);
-    let ring = grudge(PartitionShape::MajoritiesRing, Direction::Both, &three, None, &mut rng);
+    let ring =
+        random_grudge(PartitionShape::MajoritiesRing, Direction::Both, &three, None, &mut rng);
     let error = ring.expect_err("three nodes have no symmetric ring");
     assert_eq!(error.to_string(), "a majorities-ring partition (both) needs 4 nodes, there are 3");
     for unknown in [None, Some(NodeId(9))] {
-        let leader = grudge(PartitionShape::Leader, Direction::Both, &three, unknown, &mut rng);
+        let leader =
+            random_grudge(PartitionShape::Leader, Direction::Both, &three, unknown, &mut rng);
         assert_eq!(leader, Err(GrudgeError::NoLeader));
     }
 }

@@ -85,7 +85,7 @@ impl Switch {
             set_checksums(&self.topology.node(node)?.probe_socket, Checksums::InKernel)?;
             self.unloaded.insert(node);
         }
-        self.shared.shaper().replace(conditions, seed);
+        self.shared.shaper().set_conditions(conditions, seed);
         for (&node, port) in &self.shared.ports {
             let mut seen = Vec::new();
             for &(_, to) in conditions.keys().filter(|link| link.0 == node) {
@@ -118,7 +118,7 @@ impl Switch {
         for port in self.shared.ports.values() {
             shaper.count_overflow(port.take_lost());
         }
-        shaper.carried()
+        shaper.packet_counters()
     }
 }
 
@@ -198,7 +198,7 @@ impl Shared {
             let frame = &buffer[..length];
             let to = destination(frame).and_then(|address| self.addresses.get(&address));
             if let Some(&to) = to {
-                shaper.offer(self.now(), (from, to), frame);
+                shaper.accept_frame(self.now(), (from, to), frame);
             }
         }
     }

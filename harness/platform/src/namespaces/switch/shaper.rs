@@ -83,7 +83,11 @@ struct Waiting {
 impl Shaper {
     /// Shapes exactly these links from now on. Waiting frames are still delivered when they are
     /// due.
-    pub(super) fn replace(&mut self, conditions: &BTreeMap<Link, LinkConditions>, seed: u64) {
+    pub(super) fn set_conditions(
+        &mut self,
+        conditions: &BTreeMap<Link, LinkConditions>,
+        seed: u64,
+    ) {
         self.lanes.retain(|link, lane| conditions.get(link) == Some(&lane.conditions));
         if !conditions.values().any(|conditions| conditions.connections == Connections::New) {
             self.opened.clear();
@@ -107,7 +111,7 @@ impl Shaper {
     }
 
     /// Packet counters so far.
-    pub(super) fn carried(&self) -> LinkCounters {
+    pub(super) fn packet_counters(&self) -> LinkCounters {
         self.carried
     }
 
@@ -118,7 +122,7 @@ impl Shaper {
 
     /// Takes a frame from `link.0` to `link.1`. Frames of cut or unshaped links are ignored,
     /// because the bridge has dropped or carried them.
-    pub(super) fn offer(&mut self, now: u64, link: Link, frame: &[u8]) {
+    pub(super) fn accept_frame(&mut self, now: u64, link: Link, frame: &[u8]) {
         if self.cut.contains(&link) {
             return;
         }

@@ -323,7 +323,7 @@ fn reap(main: i32) -> Option<i32> {
         }
         if pid == main && libc::WIFSTOPPED(status) {
             // Only a traced launcher reports its stops.
-            if inject::follow(main, CLOCK, libc::WSTOPSIG(status)).is_err() {
+            if inject::continue_traced_child(main, CLOCK, libc::WSTOPSIG(status)).is_err() {
                 // SAFETY: no pointers. The child is not reaped yet, so the pid is still its own.
                 unsafe { libc::kill(main, libc::SIGKILL) };
             }

@@ -103,7 +103,7 @@ impl Limit {
     }
 
     /// The time within which a healthy majority must serve, if the limit is about that.
-    pub fn failover(&self) -> Option<std::time::Duration> {
+    pub fn failover_time(&self) -> Option<std::time::Duration> {
         let Rule::Failover { under, .. } = self.rule else { return None };
         Some(std::time::Duration::from_nanos(under))
     }
@@ -115,7 +115,7 @@ impl Limit {
                     |it: &Counted| if *is_of_served { it.served.len() as u64 } else { it.due };
                 let value = |it: &Counted| percentile.of(&it.served, samples(it));
                 let reported = count(measurement, scope, Reading::Reported);
-                let operations = words::counted(samples(&reported), "operation");
+                let operations = words::format_count(samples(&reported), "operation");
                 let Some(latency) = value(&reported) else {
                     let needed = words::count(percentile.samples_min());
                     let reason = format!("there are {operations}, but {percentile} needs {needed}");
@@ -133,9 +133,9 @@ impl Limit {
                 let served = served.len() as u64;
                 let summary = format!(
                     "{} served: {} of {}",
-                    words::share(served, due),
+                    words::format_percent(served, due),
                     words::count(served),
-                    words::counted(due, "operation")
+                    words::format_count(due, "operation")
                 );
                 of_operations(measurement, scope, summary, |counted| {
                     let share = 100.0 * counted.served.len() as f64 / counted.due as f64;
@@ -178,7 +178,7 @@ impl Limit {
             Rule::WriteOutage { under } => {
                 let outage = measurement.metrics.write_outage.map(|outage| PlacedOutage {
                     outage,
-                    place: format!("from {} on", words::moment(outage.start)),
+                    place: format!("from {} on", words::format_time(outage.start)),
                     ended_by_heal: false,
                 });
                 of_outages(measurement, outage.as_slice(), *under, "no write was scheduled")
@@ -212,7 +212,7 @@ impl Limit {
                 false => ("", fault.start),
             };
             let place =
-                format!("after {of_heal}`{}` at {}", fault.description, words::moment(time));
+                format!("after {of_heal}`{}` at {}", fault.description, words::format_time(time));
             Some(PlacedOutage {
                 outage,
                 place,
@@ -227,7 +227,7 @@ impl Measurement<'_> {
     /// One check for each limit among the options of the run, and in its adapter file.
     pub(crate) fn limit_checks(&self, run: &RunInfo) -> Vec<Check> {
         let mut checks: Vec<Check> = Vec::new();
-        let alternatives = LazyCell::new(|| self.alternatives());
+        let alternatives = LazyCell::new(|| self.alternative_read_sets());
         let [own, general] = [&run.options["limit"], &run.options[ADAPTER_FILE][LIMITS]]
             .map(|texts| texts.as_array().into_iter().flatten());
         for (text, is_general) in own.map(|it| (it, false)).chain(general.map(|it| (it, true))) {
@@ -255,7 +255,7 @@ fn count(measurement: &Measurement<'_>, scope: &Scope, reading: Reading) -> Coun
     let mut counted = Counted::default();
     for operation in measurement.in_scope(scope) {
         let ScheduledOperation { due, end, queued, outcome, .. } = *operation;
-        let of_harness = queued + measurement.load.stalled(due..end);
+        let of_harness = queued + measurement.load.stalled_time(due..end);
         let latency = match reading {
             Reading::Best if measurement.client_load >= 1.0 && outcome == Outcome::Dropped => {
                 continue;
@@ -289,7 +289,7 @@ fn of_operations(
     };
     let reason = (verdict == Verdict::Unknown).then(|| {
         let mut notes = measurement.metrics.notes.clone();
-        notes.extend(measurement.load.starvation());
+        notes.extend(measurement.load.starvation_warning());
         match notes.as_slice() {
             [] => "the limit is exceeded only because operations queued in the harness; raise \
                    --concurrency"
@@ -313,7 +313,7 @@ fn of_cost(measurement: &Measurement<'_>, cost: Cost, period: Period, bound: f64
         && measurement.load.pacing == Pacing::OpenLoop
         && row.is_none_or(|row| value * (row.due as f64) < bound * row.served as f64);
     let mut nodes = measurement.samples.iter().flat_map(|it| it.nodes.values());
-    let starvation = measurement.load.starvation();
+    let starvation = measurement.load.starvation_warning();
     let (verdict, reason) = match is_met {
         false
             if cost == Cost::Throughput
@@ -366,7 +366,7 @@ fn of_outages(
     };
     let verdict = verdict(outage);
     let reason = (verdict == Verdict::Unknown).then(|| match outage.at_most {
-        _ if outage.at_least >= under => measurement.load.starvation().unwrap_or_default(),
+        _ if outage.at_least >= under => measurement.load.starvation_warning().unwrap_or_default(),
         None if *ended_by_heal => {
             "only the heal ended the outage, so there was no failover; make the fault longer than the limit"
                 .to_owned()

@@ -19,7 +19,7 @@ pub(super) struct Alternative<'a> {
 
 impl<'a> Measurement<'a> {
     /// Each unfamiliar function as a read, all other functions as reads, and all of them as reads.
-    pub(super) fn alternatives(&self) -> Vec<Alternative<'a>> {
+    pub(super) fn alternative_read_sets(&self) -> Vec<Alternative<'a>> {
         let has_functions = self.load.pacing != Pacing::Commands;
         let unfamiliar = self.operations.iter().filter(|it| it.is_unfamiliar && has_functions);
         let all = Vec::from_iter(BTreeSet::from_iter(unfamiliar.map(|it| it.f)));
@@ -56,7 +56,7 @@ impl Judgement {
         let reason = format!(
             "the result depends on the effect of {}; in the workload, add `effect = \"read\"`, \
              `effect = \"write\"` or `effect = \"removal\"` to the operation with `f = \"{}\"`",
-            words::list(&names),
+            words::join_with_and(&names),
             reads[0],
         );
         Judgement { verdict: Verdict::Unknown, reason: Some(reason), ..self }

@@ -223,7 +223,7 @@ fn conditions(
             settings: settings.map(str::to_owned).chain(options).collect(),
         },
         faults: kinds,
-        workloads: combined::parts(&info.workload).map(str::to_owned).collect(),
+        workloads: combined::workload_names(&info.workload).map(str::to_owned).collect(),
         operations: operations.map(|counts| counts.f.clone()).collect(),
     }
 }

@@ -75,7 +75,7 @@ pub fn read(run: &Path) -> Vec<Failure> {
 
 /// The first failure of the run in the folder `run` that matches `wanted`.
 pub fn find(run: &Path, wanted: &Signature) -> Option<Failure> {
-    read(run).into_iter().find(|failure| wanted.names(&failure.signature))
+    read(run).into_iter().find(|failure| wanted.matches_failure(&failure.signature))
 }
 
 /// The lines of a run's summary that name each kind of wrong data, losses first. The checks alone do not
@@ -210,7 +210,8 @@ fn of_nodes(folder: &Path, results: &Results) -> Vec<Failure> {
         for failure in all.iter_mut().filter(|failure| failure.log_offset.is_some()) {
             let node = failure.node.map(|node| node.to_string());
             let mut own = lines.iter().filter(|line| Some(&line.node) == node.as_ref());
-            let quoted = own.find(|line| node_logs::quotes(failure.sentence(), &line.text));
+            let quoted =
+                own.find(|line| node_logs::finding_quotes_line(failure.sentence(), &line.text));
             failure.span = quoted.map(|line| line.time..line.time);
         }
     }

@@ -10,7 +10,7 @@ use check::promise::{self, Part, Promise};
 use nemesis::FaultClass;
 use record::{FaultOutcome, FaultRecord};
 use report::effects::RunEffects;
-use report::operations::{TimedOperation, pair};
+use report::operations::{TimedOperation, pair_events};
 use report::recorded_run::RecordedRun;
 use workloads::checker::{Check, Verdict};
 use workloads::history::{Event, EventKind, Process};
@@ -55,7 +55,7 @@ pub(super) fn check(
         run.facts.final_heal.zip(run.facts.recovery).map_or(u64::MAX, |(heal, time)| heal + time);
     let effects = RunEffects::of_run(&run.info);
     let effects = effects.of(part.workload.name);
-    let mut reads = pair(events);
+    let mut reads = pair_events(events);
     reads.retain(|read| {
         read.outcome() == EventKind::Ok
             && effects.is_plain_read(&read.invocation.f, &read.invocation.value)

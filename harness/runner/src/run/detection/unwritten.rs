@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use check::promise::Part;
-use report::operations::{TimedOperation, pair};
+use report::operations::{TimedOperation, pair_events};
 use report::words;
 use workloads::history::{Event, EventKind, Value};
 
@@ -20,7 +20,7 @@ const VALUE_MAX: usize = 60;
 /// reports it as a failure of the check named `check`.
 pub(super) fn find(part: &Part, events: &[Event], check: &str) -> Option<Failure> {
     part.expectations().iter().find(|expected| MODELS.contains(&expected.model))?;
-    let operations = pair(events);
+    let operations = pair_events(events);
     let mut first_writes: BTreeMap<&Option<Value>, BTreeMap<&Value, u64>> = BTreeMap::new();
     for write in operations.iter().filter(|operation| operation.outcome() != EventKind::Fail) {
         let Event { key, index, .. } = write.invocation;
@@ -79,7 +79,7 @@ pub(super) fn unacknowledged_reads<'a>(
         return Vec::new();
     }
     let (mut reads, writes): (Vec<_>, Vec<_>) =
-        pair(events).into_iter().partition(|it| it.invocation.f == "read");
+        pair_events(events).into_iter().partition(|it| it.invocation.f == "read");
     let values = |outcome: EventKind| {
         let own = writes.iter().filter(|write| write.outcome() == outcome);
         BTreeSet::from_iter(own.map(|write| (&write.invocation.key, written(write.invocation))))

@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 use check::budget::CheckBudget;
 use check::promise::{self, Part};
 use record::FaultRecord;
-use report::operations::pair;
+use report::operations::pair_events;
 use report::recorded_run::RecordedRun;
 use workloads::checker::{Check, Verdict};
 use workloads::history::{Event, Value};
@@ -115,7 +115,7 @@ pub(super) fn classify(
 fn without_keys(events: &[Event], keys: &BTreeSet<&ObjectName>) -> Vec<Event> {
     let whole = BTreeSet::from_iter(keys.iter().filter_map(|(key, _)| key.as_ref()));
     let mut rest = Vec::new();
-    for operation in pair(events) {
+    for operation in pair_events(events) {
         let mut own =
             Vec::from_iter([operation.invocation].into_iter().chain(operation.completion).cloned());
         for event in own.iter_mut().filter(|event| event.f == "txn") {

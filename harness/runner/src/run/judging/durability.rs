@@ -92,7 +92,7 @@ impl<'a> Durability<'a> {
             return check;
         }
         let writes = |states: &[FinalState<'_>]| {
-            words::counted(
+            words::format_count(
                 states.iter().map(|it| it.writes as u64).sum::<u64>(),
                 "acknowledged write",
             )
@@ -109,7 +109,8 @@ impl<'a> Durability<'a> {
             None => {
                 let reads = self.kept.iter().flat_map(|it| &it.reads);
                 let nodes = BTreeSet::from_iter(reads.map(TimedOperation::node)).len();
-                let (writes, nodes) = (writes(&self.kept), words::counted(nodes as u64, "node"));
+                let (writes, nodes) =
+                    (writes(&self.kept), words::format_count(nodes as u64, "node"));
                 let summary = format!("final reads through {nodes} lack none of {writes}");
                 return Check::new(DURABILITY, Verdict::Valid, summary);
             }
@@ -127,7 +128,7 @@ impl<'a> Durability<'a> {
         kinds.into_iter().filter_map(|(anomaly, states, which)| {
             let all = states.iter().flat_map(|state| &state.behind);
             let first = all.min_by_key(|it| it.write.invocation.index)?;
-            let keys = words::counted(states.len() as u64, "key");
+            let keys = words::format_count(states.len() as u64, "key");
             let summary = format!("{which} an acknowledged write, in {keys}");
             let mut check = Check::new(DURABILITY, Verdict::Invalid, summary);
             let conclusion = format!("The final reads were repeated, and {which} those writes.");

@@ -5,7 +5,7 @@
 
 use nemesis::record::FaultRecord;
 use report::numbers::FaultWindow;
-use report::operations::{TimedOperation, pair};
+use report::operations::{TimedOperation, pair_events};
 use report::results::RunFacts;
 use report::{measure, words};
 use workloads::checker::{Check, Verdict, commonest_error};
@@ -23,7 +23,7 @@ const CHANGES_MIN: usize = 20;
 const ERROR_MAX: usize = 200;
 
 /// Makes a valid check `exercised` unknown if its successes came too late, or were too rare.
-pub(crate) fn tighten(
+pub(crate) fn downgrade_if_underexercised(
     checks: &mut [Check],
     workload: &Workload,
     effects: &Effects,
@@ -35,7 +35,8 @@ pub(crate) fn tighten(
     let Some(check) = checks.iter_mut().find(is_valid) else { return };
     let Some(last_heal) = facts.final_heal else { return };
     let windows = measure::fault_windows(faults, last_heal);
-    if let Some(reason) = gap(workload.required, effects, &pair(events), &windows, last_heal) {
+    if let Some(reason) = gap(workload.required, effects, &pair_events(events), &windows, last_heal)
+    {
         let summary = "the run tested too little".to_owned();
         *check = Check { reason: Some(reason), ..Check::new(NAME, Verdict::Unknown, summary) };
     }
@@ -50,7 +51,7 @@ pub(crate) fn beside_others(
 ) -> Option<Check> {
     let mut windows = measure::fault_windows(faults, facts.end);
     windows.retain(|window| window.outcome == nemesis::record::FaultOutcome::Installed);
-    let operations = pair(events);
+    let operations = pair_events(events);
     // A crash also tests the writes before it.
     let has_met = |window: &FaultWindow| {
         let forgets = nemesis::fault::fault_kind(&window.kind).is_ok_and(|kind| kind.forgets);
@@ -109,7 +110,7 @@ fn gap(
         format!(
             "only {} of {} succeeded while no fault was active{}",
             words::count(succeeded as u64),
-            words::counted(quiet.len() as u64, "operation"),
+            words::format_count(quiet.len() as u64, "operation"),
             errors(&quiet)
         )
     })
@@ -171,7 +172,7 @@ mod tests {
             ..fixtures::fault("kill", FaultOutcome::Installed)
         });
         let windows = measure::fault_windows(fault.as_slice(), 200);
-        gap(&["read", "write"], Effects::FAMILIAR, &pair(&events), &windows, 200)
+        gap(&["read", "write"], Effects::FAMILIAR, &pair_events(&events), &windows, 200)
     }
 
     #[test]

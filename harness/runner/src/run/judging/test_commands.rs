@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use nemesis::record::FaultRecord;
 use record::commands::SINGLETON;
-use report::operations::{TimedOperation, pair};
+use report::operations::{TimedOperation, pair_events};
 use report::words;
 use systems::own_load::{ASSERT, FIRST, failed_command, is_failure};
 use workloads::checker::{Anomaly, Check, CounterexampleOperation, Verdict, commonest_error};
@@ -27,7 +27,7 @@ pub(in crate::run) fn without_idle_waits<'a>(
     if options.adapter_file().test_commands(&options.spec.workload).next().is_none() {
         return events.into();
     }
-    let idle = pair(events).into_iter().filter(|operation| {
+    let idle = pair_events(events).into_iter().filter(|operation| {
         operation.invocation.f == ASSERT && operation.outcome() != EventKind::Ok
     });
     let idle = BTreeSet::from_iter(
@@ -46,14 +46,15 @@ pub(in crate::run) fn check(
     faults: &[FaultRecord],
     has_final_check: bool,
 ) -> Check {
-    let operations = pair(events);
+    let operations = pair_events(events);
     let mut failures = BTreeMap::new();
     for operation in operations.iter().filter(|operation| error(operation).is_some_and(is_failure))
     {
         failures.entry(name(operation)).or_insert(operation);
     }
     if !failures.is_empty() {
-        let summary = format!("{} failed", words::list(&Vec::from_iter(failures.keys().copied())));
+        let summary =
+            format!("{} failed", words::join_with_and(&Vec::from_iter(failures.keys().copied())));
         return Check {
             anomalies: failures.into_values().map(anomaly).collect(),
             ..Check::new(NAME, Verdict::Invalid, summary)
@@ -74,14 +75,14 @@ pub(in crate::run) fn check(
         last.outcome() != EventKind::Ok && (last.invocation.f == FIRST || is_final(last))
     });
     let mut summary =
-        format!("{} succeeded", words::counted(commands.len() as u64, "test command"));
+        format!("{} succeeded", words::format_count(commands.len() as u64, "test command"));
     let last_reports = assertions.last().and_then(|seen| seen.completion).map(|event| &event.value);
     if last_reports == Some(&Value::from(0_u64)) {
         summary += "; a program has reported each assertion once, and still sent data at the end";
     } else if operations.iter().any(|operation| operation.invocation.f == ASSERT) {
         summary += &format!(
             "; assertions were evaluated at {}",
-            words::counted(assertions.len() as u64, "moment")
+            words::format_count(assertions.len() as u64, "moment")
         );
     }
     let reason = match unfinished {
@@ -145,7 +146,7 @@ pub(in crate::run) fn failures(events: &[Event]) -> Vec<Failure> {
         let check = Check::new(NAME, Verdict::Invalid, format!("{} {error}", name(operation)));
         Some(Failure::shown_by(signature, Check { anomalies: vec![anomaly(operation)], ..check }))
     };
-    pair(events).iter().filter_map(failure).collect()
+    pair_events(events).iter().filter_map(failure).collect()
 }
 
 fn anomaly(operation: &TimedOperation<'_>) -> Anomaly {

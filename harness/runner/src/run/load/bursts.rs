@@ -54,7 +54,7 @@ impl Bursts {
         let mut busy = Vec::new();
         let mut volleys = Vec::new();
         for fault @ PlannedFault { start, stop, .. } in plan {
-            let waits = nemesis::faults::strike(fault).is_some();
+            let waits = nemesis::faults::event_triggered_fault(fault).is_some();
             let end = if waits { (*start + WAITING).max(*stop) } else { *stop };
             busy.push(start.saturating_sub(BEFORE)..end.min(*start + BUSY_MAX) + AFTER);
             busy.push(stop.saturating_sub(BEFORE)..*stop + AFTER);

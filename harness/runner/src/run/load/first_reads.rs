@@ -41,13 +41,13 @@ impl FirstReads {
         Some(read)
     }
 
-    pub(super) fn begun(&mut self, slot: usize, read: &Invocation) {
+    pub(super) fn record_invocation(&mut self, slot: usize, read: &Invocation) {
         self.open.insert(slot, read.clone());
     }
 
     /// Returns the key of a first read that has found nothing. That key must not be written again, so that
     /// the final reads can tell whether the nodes have lost it.
-    pub(super) fn completed(
+    pub(super) fn record_completion(
         &mut self,
         slot: usize,
         completion: &Event,
@@ -93,7 +93,7 @@ mod tests {
         let retired = |result| {
             let mut reads = FirstReads::new(vec![read(1)], START_TIMEOUT);
             begin(&mut reads, 0, Duration::ZERO);
-            reads.completed(0, &ended("ok", result), Duration::ZERO)
+            reads.record_completion(0, &ended("ok", result), Duration::ZERO)
         };
         for empty in ["null", r#""""#, r#"[["r",1,null]]"#, r#"[{"entries":[]}]"#] {
             assert_eq!(retired(empty), Some(Value::from(1)), "{empty}");
@@ -104,7 +104,7 @@ mod tests {
     }
 
     fn begin(reads: &mut FirstReads, slot: usize, now: Duration) -> Option<Invocation> {
-        reads.next(now).inspect(|read| reads.begun(slot, read))
+        reads.next(now).inspect(|read| reads.record_invocation(slot, read))
     }
 
     #[test]
@@ -112,15 +112,15 @@ mod tests {
         let mut reads = FirstReads::new(vec![read(1), read(2)], START_TIMEOUT);
         let now = Duration::ZERO;
         // This operation began before the outage.
-        reads.completed(0, &ended("ok", "1"), now);
+        reads.record_completion(0, &ended("ok", "1"), now);
         assert_eq!(
             [begin(&mut reads, 0, now), begin(&mut reads, 1, now)],
             [Some(read(1)), Some(read(2))]
         );
-        reads.completed(0, &ended("fail", "1"), now);
-        reads.completed(1, &ended("ok", "1"), now);
+        reads.record_completion(0, &ended("fail", "1"), now);
+        reads.record_completion(1, &ended("ok", "1"), now);
         assert_eq!(begin(&mut reads, 1, now), Some(read(1)));
-        reads.completed(1, &ended("ok", "1"), now);
+        reads.record_completion(1, &ended("ok", "1"), now);
         assert_eq!(begin(&mut reads, 0, now), None);
     }
 
@@ -128,7 +128,7 @@ mod tests {
     fn a_key_that_cannot_be_read_holds_up_the_writes_only_for_a_while() {
         let mut reads = FirstReads::new(vec![read(1), read(2)], START_TIMEOUT);
         begin(&mut reads, 0, Duration::ZERO);
-        reads.completed(0, &ended("ok", "1"), Duration::ZERO);
+        reads.record_completion(0, &ended("ok", "1"), Duration::ZERO);
         assert_eq!(begin(&mut reads, 0, SERVICE_TIMEOUT / 2), Some(read(2)));
         assert_eq!(begin(&mut reads, 1, SERVICE_TIMEOUT), None);
     }

@@ -40,7 +40,8 @@ impl LeaderFollowing {
         workloads: Vec<&'static Workload>,
         has_spares: Vec<bool>,
     ) -> LeaderFollowing {
-        let first_leader = cluster.known_leaders().last().copied().unwrap_or(cluster.served()[0]);
+        let first_leader =
+            cluster.known_leaders().last().copied().unwrap_or(cluster.client_facing_nodes()[0]);
         let nodes = Mutex::new(vec![first_leader; workloads.len()]);
         LeaderFollowing {
             cluster,
@@ -81,7 +82,7 @@ impl LeaderFollowing {
     }
 
     /// Chooses the next node of a worker, after an operation of this slot.
-    pub fn completed(&self, slot: usize, outcome: EventKind) {
+    pub fn record_completion(&self, slot: usize, outcome: EventKind) {
         let worker = slot % self.workloads.len();
         let leaders = self.cluster.known_leaders();
         let asked = self.node(slot);

@@ -6,7 +6,7 @@
 //! `bank`, which lie below all ranges, and the texts of `hot-key` and `watch`. On a running cluster
 //! those texts get a prefix.
 
-use systems::seed::stream;
+use systems::seed::stream_seed;
 use workloads::generator::{Generator, Invocation};
 use workloads::history::{Event, Value};
 
@@ -18,7 +18,7 @@ const KEYS_MAX: u64 = 10_000_000;
 const GROUP: u64 = 8;
 
 /// Gives the generator of the workload at this position its own keys.
-pub(super) fn separate(generator: Box<dyn Generator>, position: usize) -> Box<dyn Generator> {
+pub(super) fn with_own_keys(generator: Box<dyn Generator>, position: usize) -> Box<dyn Generator> {
     Box::new(KeyOffsetGenerator {
         generator,
         first: (position as u64 + 1) * KEYS_MAX,
@@ -28,8 +28,11 @@ pub(super) fn separate(generator: Box<dyn Generator>, position: usize) -> Box<dy
 
 /// Like `separate`, but at a random offset that does not depend on the seed. Two runs with a thousand keys each overlap
 /// once in 500,000 times.
-pub(super) fn fresh(generator: Box<dyn Generator>, position: usize) -> Box<dyn Generator> {
-    let random = stream(jiff::Timestamp::now().as_nanosecond() as u64, "keys");
+pub(super) fn with_random_keys(
+    generator: Box<dyn Generator>,
+    position: usize,
+) -> Box<dyn Generator> {
+    let random = stream_seed(jiff::Timestamp::now().as_nanosecond() as u64, "keys");
     let first = (position as u64 + 1) * KEYS_MAX + random % (100 * KEYS_MAX) / GROUP * GROUP;
     Box::new(KeyOffsetGenerator { generator, first, prefix: format!("{first}-") })
 }
@@ -163,7 +166,7 @@ mod tests {
         let mut unmoved = Vec::new();
         for workload in WORKLOADS {
             let mut plain = (workload.generator)(&options);
-            let mut moved = separate((workload.generator)(&options), 0);
+            let mut moved = with_own_keys((workload.generator)(&options), 0);
             let is_unmoved = (0..100).any(|_| plain.next(0) == moved.next(0));
             unmoved.extend(is_unmoved.then_some(workload.name));
         }
@@ -175,7 +178,7 @@ mod tests {
         let options = GeneratorOptions { concurrency: 6, keys: 1, seed: 1 };
         for workload in WORKLOADS.iter().filter(|it| !["bank", "unique-ids"].contains(&it.name)) {
             let [mut first, mut second] =
-                [(); 2].map(|()| fresh((workload.generator)(&options), 0));
+                [(); 2].map(|()| with_random_keys((workload.generator)(&options), 0));
             for _ in 0..100 {
                 let operation = first.next(0);
                 let has_no_key = ["status", "compact"].contains(&operation.f);

@@ -161,7 +161,7 @@ impl ProofOfService {
     }
 
     /// A failure for each operation that has not succeeded.
-    pub(crate) fn gaps(&self) -> Vec<Failure> {
+    pub(crate) fn unserved_failures(&self) -> Vec<Failure> {
         self.missing.iter().map(Wanted::gap).collect()
     }
 }
@@ -174,7 +174,7 @@ impl Wanted {
     /// A transaction that only reads does not show that writes work.
     fn is_attempt(&self, event: &Event) -> bool {
         event.f == self.f
-            && self.clients.have(event.process)
+            && self.clients.contains_process(event.process)
             && self.node.as_deref().is_none_or(|node| event.node.as_deref() == Some(node))
             && self.effects.only_reads(self.f, &event.value) == self.is_read()
     }
@@ -188,7 +188,7 @@ impl Wanted {
         let mut errors: Vec<(&String, &u64)> = self.errors.iter().collect();
         errors.sort_by_key(|(_, count)| std::cmp::Reverse(**count));
         let commonest = errors.iter().take(2).map(|(error, count)| {
-            format!("{} ended by: {error}", words::counted(**count, "attempt"))
+            format!("{} ended by: {error}", words::format_count(**count, "attempt"))
         });
         let reasons = match commonest.collect::<Vec<_>>().join(", ") {
             text if text.is_empty() && self.is_invoked => "no attempt was answered".to_owned(),
@@ -236,7 +236,7 @@ mod tests {
         proof.observe(&completion("write", "1", "n1", Some("locked")));
         assert!(!proof.awaits_attempts());
         assert_eq!(
-            crate::failure::sentences(&proof.gaps()),
+            crate::failure::sentences(&proof.unserved_failures()),
             ["no `write` succeeded (1 attempt ended by: locked)"]
         );
         proof.observe(&completion("write", "1", "n2", None));
@@ -270,7 +270,7 @@ mod tests {
         proof.observe_invocation(&invocation("write"));
         assert!(!proof.awaits_attempts());
         assert_eq!(
-            crate::failure::sentences(&proof.gaps()),
+            crate::failure::sentences(&proof.unserved_failures()),
             ["no `write` succeeded (no attempt was answered)"]
         );
         proof.observe(&completion("write", "1", "n1", None));
@@ -287,7 +287,7 @@ mod tests {
         proof.observe(&completion("add", "2", "n2", None));
         proof.observe(&completion("read", "[]", "n2", None));
         assert_eq!(
-            crate::failure::sentences(&proof.gaps()),
+            crate::failure::sentences(&proof.unserved_failures()),
             ["no `read` succeeded on n1 (none was attempted)"]
         );
     }

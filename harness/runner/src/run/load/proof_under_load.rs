@@ -89,7 +89,8 @@ impl ProofUnderLoad {
         while holds(ProofOfService::awaits_attempts) && began.elapsed() < limit + OVERTIME_MAX {
             let _ = timeout(OVERTIME_STEP, complete()).await;
         }
-        let gaps = self.open.lock().as_ref().map_or_else(Vec::new, |open| open.proof.gaps());
+        let gaps =
+            self.open.lock().as_ref().map_or_else(Vec::new, |open| open.proof.unserved_failures());
         ProofOutcome { gaps, took: took.unwrap_or_default() }
     }
 
@@ -105,7 +106,7 @@ impl ProofUnderLoad {
 
     /// The operations that the open proof still needs, with times that count from `began`. `None` unless a proof is
     /// open.
-    pub(crate) fn demand(&self, began: Instant) -> Option<Demand> {
+    pub(crate) fn needed_operations(&self, began: Instant) -> Option<Demand> {
         let open = self.open.lock();
         let Open { proof, since, until, writes_from, .. } = open.as_ref()?;
         Some(Demand {
@@ -128,7 +129,7 @@ impl ProofUnderLoad {
     }
 
     /// Waits until a proof is opened, the timetable changes, or the load must end.
-    pub(crate) async fn asked(&self) {
+    pub(crate) async fn wait_for_change(&self) {
         self.asked.notified().await;
     }
 

@@ -131,7 +131,11 @@ impl Source {
         }
     }
 
-    pub(super) fn with(self, effects: Effects, spares: Option<Spares>) -> Source {
+    pub(super) fn with_effects_and_spares(
+        self,
+        effects: Effects,
+        spares: Option<Spares>,
+    ) -> Source {
         Source { effects, spares, ..self }
     }
 
@@ -281,7 +285,7 @@ impl Scheduler {
     }
 
     /// Reports that the operation of `worker`, as [`Decision::Invoke`] named it, completed with this event.
-    pub fn completed(&mut self, worker: usize, completion: &Event, now: Duration) {
+    pub fn record_completion(&mut self, worker: usize, completion: &Event, now: Duration) {
         let slot = worker;
         let (worker, position) = self.place(slot);
         let state = &mut self.workers[worker];
@@ -292,7 +296,7 @@ impl Scheduler {
         if state.failures >= FINAL_FAILURES_MAX {
             state.last.retain(|it| !source.effects.only_reads(it.f, &it.value));
         }
-        if let Some(key) = source.first_reads.completed(slot, completion, now) {
+        if let Some(key) = source.first_reads.record_completion(slot, completion, now) {
             source.generator.retire_key(&key);
         }
         source.generator.observe(worker - source.workers.start, completion);
@@ -340,14 +344,14 @@ impl Scheduler {
             .for_each(|worker| worker.slots.opens_on_demand &= time < slots::DEMAND);
     }
 
-    /// The slots whose clients must open now. Each stays out of use until [`Scheduler::opened`].
+    /// The slots whose clients must open now. Each stays out of use until [`Scheduler::record_open_result`].
     pub(crate) fn take_openings(&mut self, now: Duration) -> Vec<usize> {
         let count = self.workers.len();
         let is_over = now >= self.time_limit();
         let mut slots = Vec::new();
         for (number, worker) in self.workers.iter_mut().enumerate() {
             let waiting = match self.phase {
-                Phase::Main if !is_over => worker.waiting(now),
+                Phase::Main if !is_over => worker.waiting_due_time(now),
                 Phase::Final(since) if !worker.last.is_empty() && !worker.slots.is_busy() => {
                     Some(since)
                 }
@@ -359,9 +363,9 @@ impl Scheduler {
     }
 
     /// Reports that the client of a slot has opened, or has failed to.
-    pub fn opened(&mut self, slot: usize, is_open: bool, now: Duration) {
+    pub fn record_open_result(&mut self, slot: usize, is_open: bool, now: Duration) {
         let (worker, position) = self.place(slot);
-        let since = self.workers[worker].slots.opened(position, is_open, now);
+        let since = self.workers[worker].slots.record_open_result(position, is_open, now);
         let until = now.min(since + self.usual_start);
         if until >= since + START_MIN && self.starts.len() < STARTS_MAX {
             self.starts.push((worker, nanoseconds(since)..nanoseconds(until)));
@@ -372,7 +376,7 @@ impl Scheduler {
     }
 
     /// Reports that the client of a slot is not open after its operation.
-    pub fn closed(&mut self, slot: usize) {
+    pub fn record_closed(&mut self, slot: usize) {
         let (worker, position) = self.place(slot);
         self.workers[worker].slots.close(position);
     }
@@ -477,13 +481,13 @@ impl Scheduler {
         self.timetable = None;
         // Most of the time must remain for the writes.
         let timeout = SERVICE_TIMEOUT.min(time_limit.saturating_sub(now) / 4);
-        self.serve(None, now);
+        self.start_recovery_operations(None, now);
         self.writes_from = now + timeout;
         for source in &mut self.sources {
             source.first_reads.give_up_by(now + timeout);
         }
         for worker in &mut self.workers {
-            worker.flows.iter_mut().for_each(|flow| flow.answered(self.sent));
+            worker.flows.iter_mut().for_each(|flow| flow.record_response(self.sent));
         }
     }
 
@@ -517,7 +521,7 @@ impl Scheduler {
     }
 
     /// Number of scheduled operations that were dropped because a worker was too far behind.
-    pub(crate) fn shed(&self) -> u64 {
+    pub(crate) fn dropped_count(&self) -> u64 {
         self.dropped.iter().map(|backlog| backlog.count).sum()
     }
 
@@ -559,7 +563,7 @@ impl Scheduler {
         }
         if let Some((time, action)) = front.filter(|(time, _)| *time <= now) {
             if let (Some((planned, _)), Some(pace)) = (self.actions.pop_front(), &mut self.pace) {
-                pace.begin(planned, action, time);
+                pace.record_action_start(planned, action, time);
             }
             self.active_faults = match action {
                 Action::Install(_) => self.active_faults + 1,
@@ -676,7 +680,7 @@ impl Scheduler {
         let position = state.slots.usable(due)?;
         if is_first_read {
             let slot = worker + self.workers.len() * position;
-            self.sources[state.source].first_reads.begun(slot, &invocation);
+            self.sources[state.source].first_reads.record_invocation(slot, &invocation);
             self.replaced.push(nanoseconds(due));
         }
         self.held.extend(is_held.then_some(nanoseconds(due)));
@@ -697,7 +701,7 @@ impl Scheduler {
         let slot = worker + self.workers.len() * position;
         let state = &mut self.workers[worker];
         if let Some(flow) = state.flows.get_mut(usize::from(sent.is_write)) {
-            flow.sent(sent);
+            flow.record_sent(sent);
         }
         let process = state.slots.begin(position, sent);
         Decision::Invoke { worker: slot, process, invocation, scheduled }
@@ -764,7 +768,11 @@ mod tests {
             let (mut sent, mut open) = (Vec::new(), Vec::new());
             for now in 1..2_000 {
                 for (worker, process, _) in open.extract_if(.., |(_, _, end)| *end == now) {
-                    scheduler.completed(worker, &completion(process, EventKind::Ok), ms(now));
+                    scheduler.record_completion(
+                        worker,
+                        &completion(process, EventKind::Ok),
+                        ms(now),
+                    );
                 }
                 while let Decision::Invoke { worker, process, .. } = scheduler.next(ms(now)) {
                     open.push((worker, process, now + latency));
@@ -781,16 +789,16 @@ mod tests {
     fn a_late_final_phase_drops_nothing() {
         let mut scheduler = scheduler(1, Some(100.0));
         scheduler.begin_final();
-        scheduler.completed(0, &completion(0, EventKind::Ok), Duration::from_secs(60));
-        assert_eq!(scheduler.shed(), 0);
+        scheduler.record_completion(0, &completion(0, EventKind::Ok), Duration::from_secs(60));
+        assert_eq!(scheduler.dropped_count(), 0);
     }
 
     #[test]
     fn only_operations_that_were_due_before_the_end_are_dropped() {
         let mut scheduler = scheduler(1, Some(100.0));
         assert!(matches!(scheduler.next(Duration::from_millis(10)), Decision::Invoke { .. }));
-        scheduler.completed(0, &completion(0, EventKind::Info), Duration::from_secs(60));
-        assert!((997..=1000).contains(&scheduler.shed()), "{}", scheduler.shed());
+        scheduler.record_completion(0, &completion(0, EventKind::Info), Duration::from_secs(60));
+        assert!((997..=1000).contains(&scheduler.dropped_count()), "{}", scheduler.dropped_count());
         assert_eq!(scheduler.load_record().dropped[0].due.end, 10_000_000_000);
     }
 
@@ -800,7 +808,7 @@ mod tests {
         let Decision::Invoke { worker: 0, process: 0, .. } = scheduler.next(Duration::ZERO) else {
             panic!("worker 0 is free")
         };
-        scheduler.completed(0, &completion(0, EventKind::Info), Duration::from_millis(1));
+        scheduler.record_completion(0, &completion(0, EventKind::Info), Duration::from_millis(1));
         // Worker 1 was due earlier.
         assert!(matches!(
             scheduler.next(Duration::from_millis(1)),
@@ -821,7 +829,7 @@ mod tests {
         loop {
             while open.front().is_some_and(|(done, ..)| *done <= now) {
                 let (_, worker, process) = open.pop_front().expect("there is a front");
-                scheduler.completed(worker, &completion(process, EventKind::Ok), now);
+                scheduler.record_completion(worker, &completion(process, EventKind::Ok), now);
             }
             match scheduler.next(now) {
                 Decision::Invoke { worker, process, scheduled, .. } => {
@@ -851,7 +859,7 @@ mod tests {
         let now = Duration::from_secs(2);
         assert!(matches!(scheduler.next(now), Decision::Invoke { worker: 0, .. }));
         assert_eq!(scheduler.next(now), Decision::Pending);
-        scheduler.completed(0, &completion(0, EventKind::Ok), now);
+        scheduler.record_completion(0, &completion(0, EventKind::Ok), now);
         assert_eq!(scheduler.next(now), Decision::Done);
     }
 }

@@ -3,7 +3,7 @@
 use nemesis::plan::PlannedFault;
 use platform::NodeId;
 use systems::System;
-use systems::seed::stream;
+use systems::seed::stream_seed;
 use workloads::generator::{FINAL_SCANS, GeneratorOptions, OPENING_READ};
 use workloads::workload::{Interface, REVISIONS, Workload};
 
@@ -37,7 +37,7 @@ pub(in crate::run) fn scheduler(
         let options = GeneratorOptions {
             concurrency: workers.len(),
             keys: usize::from(spec.keys),
-            seed: stream(run.seed, "generator"),
+            seed: stream_seed(run.seed, "generator"),
         };
         let mut generator = adapter_file.generator(part.workload, &options);
         spec.added_operations().for_each(|name| generator.switch(name, true));
@@ -48,19 +48,19 @@ pub(in crate::run) fn scheduler(
             && adapter_file.offered_workloads().iter().any(|it| it.name == REVISIONS.name);
         generator.switch(FINAL_SCANS, can_scan);
         if spec.vary_load {
-            let seed = stream(stream(run.seed, "variety"), part.workload.name);
+            let seed = stream_seed(stream_seed(run.seed, "variety"), part.workload.name);
             generator = variety::vary(generator, part.workload, effects.clone(), seed);
         }
         if needs_fresh_keys(run, part.workload) {
-            generator = own_keys::fresh(generator, position);
+            generator = own_keys::with_random_keys(generator, position);
         } else if (spec.rate_probe || spec.control.is_some())
             && combined::reason_to_run_alone(&adapter_file, part.workload).is_none()
         {
             // State that outlives a probe or a control must not reach the keys of a later run.
             let of_control = spec.control.map_or(0, |_| 100 + (run.seed % 100) as usize);
-            generator = own_keys::separate(generator, of_control + run.parts.len() + position);
+            generator = own_keys::with_own_keys(generator, of_control + run.parts.len() + position);
         } else if run.parts.len() > 1 {
-            generator = own_keys::separate(generator, position);
+            generator = own_keys::with_own_keys(generator, position);
         }
         let only_read = nodes_of_workers[workers.clone()].iter().map(only_reads).collect();
         let exception = read_only::Exception::default();
@@ -72,7 +72,8 @@ pub(in crate::run) fn scheduler(
             spec.left_out_operations().map(str::to_owned).collect(),
         );
         let spares = Spares::of(run, part, system.has_cheap_clients());
-        let mut source = Source::new(generator, workers, exception).with(effects.clone(), spares);
+        let mut source = Source::new(generator, workers, exception)
+            .with_effects_and_spares(effects.clone(), spares);
         let interface = part.workload.interface;
         let has_registers = [Interface::Register, Interface::SizedRegister, Interface::KeyValue]
             .contains(&interface);
@@ -89,9 +90,9 @@ pub(in crate::run) fn scheduler(
         concurrency: run.concurrency,
         rate: (spec.rate > 0.0).then_some(spec.rate),
         time_limit: spec.time_limit,
-        seed: stream(run.seed, "scheduler"),
+        seed: stream_seed(run.seed, "scheduler"),
     };
-    let bursts = spec.bursts.then(|| Bursts::around(&run.plan, stream(run.seed, "bursts")));
+    let bursts = spec.bursts.then(|| Bursts::around(&run.plan, stream_seed(run.seed, "bursts")));
     let mut scheduler =
         Scheduler::with_sources(options, sources, bursts.unwrap_or_default(), timed);
     if run.is_paced() && !timed.is_empty() {

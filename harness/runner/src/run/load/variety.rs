@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use systems::seed::stream;
+use systems::seed::stream_seed;
 use workloads::generator::{Generator, Invocation};
 use workloads::history::effect::Effects;
 use workloads::history::{Event, EventKind, Value};
@@ -142,7 +142,7 @@ fn draw_share(workload: &Workload, effects: &Effects, kind: Kind, seed: u64) -> 
     // The meaning of an adapter file's operations is not known.
     let is_essential = first == Some(&kind.f) || kind.f == "txn" || !workload.is_built_in();
     let shares = if is_essential { ESSENTIAL_SHARES } else { OTHER_SHARES };
-    let seed = stream(seed, &format!("{} {}", kind.f, kind.only_reads));
+    let seed = stream_seed(seed, &format!("{} {}", kind.f, kind.only_reads));
     shares.choose(&mut ChaCha8Rng::seed_from_u64(seed)).copied().unwrap_or(1.0)
 }
 

@@ -91,7 +91,8 @@ pub(crate) fn check(name: &str, rule: &AgreementRule, logs: &[NodeLog]) -> Check
             )
         },
         Scan { lines, keys, .. } => {
-            let [lines, keys] = [words::counted(lines, "log line"), words::counted(keys, "key")];
+            let [lines, keys] =
+                [words::format_count(lines, "log line"), words::format_count(keys, "key")];
             Check::new(&name, Verdict::Valid, format!("no contradiction in {lines} about {keys}"))
         }
     }
@@ -269,7 +270,7 @@ fn violation(
             true => format!("claimed {key}"),
             false => format!("logged {} for {key}", text(&fact.value)),
         };
-        let moment = words::moment(time);
+        let moment = words::format_time(time);
         claims.push(format!("{node} {claim} at {moment}"));
         let line = output::one_line(&words::shorten(line.trim(), LINE_MAX));
         explanation.push(format!("{label}: at {moment}, {node} logged: {line}"));

@@ -12,7 +12,7 @@ use platform::NodeId;
 use report::words::shorten;
 
 use super::frames::{Frame, own_frame};
-use super::node_logs::{CONTINUED, RAISED_IN, SENTENCE_MAX, plain};
+use super::node_logs::{CONTINUED, RAISED_IN, SENTENCE_MAX, normalize_line};
 use crate::failure::{CRASH, Failure, PANICKED, Signature, without_numbers};
 
 /// Parts of messages that runtimes write for any place in a program.
@@ -41,7 +41,7 @@ const OF_RUNTIMES: [&str; 19] = [
 /// The failure that `entry` reports. `deed` begins its sentence after the node, such as `logged`, and
 /// `project` is the folder of the adapter file.
 pub(super) fn failure(entry: &Entry, node: NodeId, deed: &str, project: &Path) -> Failure {
-    let short = |line: &str| shorten(&plain(line), SENTENCE_MAX);
+    let short = |line: &str| shorten(&normalize_line(line), SENTENCE_MAX);
     let first = short(&entry.first.text);
     let (message, continuation, frame) = match own_place(&first, &entry.rest) {
         Some(found) => found,
@@ -95,7 +95,7 @@ fn own_place<'a>(
         }
         None => {
             let cause = root_cause(rest).0.map(|cause| format!(" {cause}")).unwrap_or_default();
-            let message = plain(rest.first().map_or("", String::as_str)) + &cause;
+            let message = normalize_line(rest.first().map_or("", String::as_str)) + &cause;
             (message.clone(), after.strip_suffix(':')?, Some(message))
         }
     };

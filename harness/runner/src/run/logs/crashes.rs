@@ -155,7 +155,7 @@ impl ProcessLog<'_> {
     }
 
     fn all(&self) -> impl Iterator<Item = Entry> {
-        entries(log_lines::since(self.log, self.from), &[], self.rules)
+        entries(log_lines::read_from_offset(self.log, self.from), &[], self.rules)
     }
 
     /// The entry at the end of the log that belongs to an exit with `status`. A program that exits on
@@ -202,7 +202,7 @@ impl ProcessLog<'_> {
 }
 
 fn causes(entry: &Entry, status: i32) -> bool {
-    entry.alarm.is_some_and(|alarm| alarm.causes(status))
+    entry.alarm.is_some_and(|alarm| alarm.causes_exit_status(status))
 }
 
 fn signal_of(status: i32) -> Option<Signal> {
@@ -233,7 +233,7 @@ impl CrashScanner {
                 && excuses::is_failure(entry, expected, rules)
         };
         let known = self.last_line;
-        let lines = log_lines::since(log, known.unwrap_or_default());
+        let lines = log_lines::read_from_offset(log, known.unwrap_or_default());
         let lines = lines.filter(|line| Some(line.offset) > known);
         for line in lines.flat_map(|line| self.unwrapper.lines(line)) {
             self.last_line = Some(line.offset);
@@ -252,7 +252,8 @@ pub fn final_lines(log: &Path, count: usize) -> String {
     let error = ProcessLog { log, from: 0, rules: &LogRules::default() }.last_words(1);
     let start = error.map(|entry| entry.first.offset).filter(|start| *start < tail_start);
     let Some(start) = start else { return tail(log, count) };
-    Vec::from_iter(log_lines::since(log, start).take(count).map(|line| line.text)).join("\n")
+    Vec::from_iter(log_lines::read_from_offset(log, start).take(count).map(|line| line.text))
+        .join("\n")
 }
 
 /// The failure of a node whose child process has crashed.

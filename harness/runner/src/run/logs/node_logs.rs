@@ -25,7 +25,7 @@ const CONTEXT: usize = 16;
 
 /// A line as text, in which the paths of a node's files begin at the run's folder. They are then short,
 /// and the same in every run.
-pub(super) fn plain(line: &str) -> String {
+pub(super) fn normalize_line(line: &str) -> String {
     let text = log_text(line.trim());
     let mut rest = text.trim();
     let mut plain = String::new();
@@ -44,15 +44,17 @@ pub(super) fn plain(line: &str) -> String {
 }
 
 /// Whether a node's finding quotes this line of its log.
-pub fn quotes(finding: &str, line: &str) -> bool {
+pub fn finding_quotes_line(finding: &str, line: &str) -> bool {
     let quote = finding.rsplit_once(RAISED_IN).map_or(finding, |(quote, _)| quote);
     let quote = quote.rsplit_once(CONTINUED).map_or(quote, |(first, _)| first);
     let quote = quote.split_once(": ").map_or("", |(_, quote)| quote).trim_end_matches('…');
     // The findings of a simulated run have all paths below the run's folder.
-    let line = plain(line).replace(&format!("{RUN}/"), "");
+    let line = normalize_line(line).replace(&format!("{RUN}/"), "");
     // The bar is the frame around a Python exception group.
     !quote.is_empty()
-        && [&line, line.trim_start_matches("| ")].iter().any(|it| it.starts_with(&plain(quote)))
+        && [&line, line.trim_start_matches("| ")]
+            .iter()
+            .any(|it| it.starts_with(&normalize_line(quote)))
 }
 
 /// The part of a log around the line that reports a crash.

@@ -241,7 +241,7 @@ impl Cluster {
 
     /// Gives the cluster a history before the run: its nodes start at other addresses, and its
     /// members change there. Only for platforms on which each node has its own address.
-    pub fn moved(self, moved: bool) -> Cluster {
+    pub fn with_address_move(self, moved: bool) -> Cluster {
         let moves = moved && self.platform.name() == "namespaces";
         Cluster { moves, ..self }
     }
@@ -370,7 +370,7 @@ impl Cluster {
             if overtime::is_over(began, limit) {
                 let mut detail = format!(
                     "{answering} of {} answer, {}",
-                    workloads::plural::counted(self.served.len() as u64, "node"),
+                    workloads::plural::format_count(self.served.len() as u64, "node"),
                     if has_leader { "one leads" } else { "none leads" }
                 );
                 if let Some(reason) = self.system.status_failure() {

@@ -22,7 +22,7 @@ pub(in crate::run) async fn demote_and_promote(
     for change in [MemberChange::Demote { node }, MemberChange::Promote { node }] {
         let is_done = |role: &MemberRole| match change {
             MemberChange::Demote { .. } => *role == MemberRole::Learner,
-            _ => role.votes(),
+            _ => role.is_voter(),
         };
         let action = AdminAction::ChangeMembers(change);
         while let Err(error) = admin.perform(nodes, 0, action, OPERATOR_TIMEOUT).await {

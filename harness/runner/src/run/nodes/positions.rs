@@ -32,7 +32,7 @@ pub(crate) async fn catch_up(
     let mut positions = read().await;
     let goals = most_advanced(&positions);
     loop {
-        let behind = behind(cluster.served(), &positions, &goals);
+        let behind = behind(cluster.client_facing_nodes(), &positions, &goals);
         if behind.is_empty() || Instant::now() >= deadline {
             return behind;
         }

@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use platform::NodeId;
-use report::words::{counted, shorten};
+use report::words::{format_count, shorten};
 use systems::{ReplicaState, System};
 use tokio::time::sleep;
 use workloads::checker::{Check, Verdict};
@@ -142,7 +142,7 @@ pub(in crate::run) fn compare(states: &States) -> Option<Check> {
     }
     let (_, state) = states.iter().max_by_key(|(_, state)| at(state.revision).count())?;
     let nodes = at(state.revision).count();
-    let keys = counted(state.keys.len() as u64, "key");
+    let keys = format_count(state.keys.len() as u64, "key");
     let same =
         if state.is_digest() { "digest at position".into() } else { format!("{keys} at revision") };
     let summary = format!("{nodes} nodes have the same {same} {}", state.revision);

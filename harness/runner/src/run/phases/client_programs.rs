@@ -30,7 +30,7 @@ pub(super) fn check(events: &[Event], faults: &[FaultRecord], end: u64) -> Check
         }
     }
     let Some(first) = unexplained.first() else {
-        let times = words::counted(explained, "time");
+        let times = words::format_count(explained, "time");
         let summary = match explained {
             0 => "the client program answered every request properly".to_owned(),
             _ => format!("the client program ended {times}, but only during or after faults"),
@@ -39,16 +39,16 @@ pub(super) fn check(events: &[Event], faults: &[FaultRecord], end: u64) -> Check
     };
     let summary = format!(
         "the client program replied wrongly, or ended without a fault, in {}",
-        words::counted(unexplained.len() as u64, "operation")
+        words::format_count(unexplained.len() as u64, "operation")
     );
     let reason = format!(
         "first in `{}` at {}: {}; clients.log has its output, and the client must answer `fail` \
          or `info` where it expects an error",
         first.f,
-        words::moment(first.time),
+        words::format_time(first.time),
         first.error.as_deref().unwrap_or_default()
     );
-    report::checklist::unknown(NAME, summary, reason)
+    report::checklist::unknown_check(NAME, summary, reason)
 }
 
 /// Whether a fault may have broken the connection: it is recent, or the node has not served since.

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use report::operations::pair;
+use report::operations::pair_events;
 use workloads::generator::Invocation;
 use workloads::history::{Event, EventKind};
 
@@ -37,7 +37,7 @@ pub(super) enum Replicas {
 }
 
 /// Completes the final reads, which are the events from the index `first_final` on.
-pub(super) async fn wait(
+pub(super) async fn complete_final_reads(
     dispatcher: &mut Dispatcher,
     options: &ResolvedRun,
     first_final: u64,
@@ -93,7 +93,7 @@ fn pauses(options: &ResolvedRun) -> Vec<Duration> {
     let mut left = options.recovery_limit();
     let mut pause = FIRST_PAUSE;
     while !left.is_zero() {
-        pauses.push(if options.settle().is_some() { Duration::ZERO } else { pause.min(left) });
+        pauses.push(if options.settle_time().is_some() { Duration::ZERO } else { pause.min(left) });
         left = left.saturating_sub(pause);
         pause = pause.saturating_mul(2);
     }
@@ -107,7 +107,7 @@ fn workers_by_node(
     since: u64,
     workers: usize,
 ) -> BTreeMap<Option<&str>, Vec<usize>> {
-    let operations = pair(events);
+    let operations = pair_events(events);
     let answered =
         operations.iter().filter(|it| it.invocation.time >= since && it.outcome() == EventKind::Ok);
     let mut by_node = BTreeMap::from_iter(answered.map(|it| (it.node(), Vec::new())));

@@ -31,7 +31,7 @@ pub(in crate::run) async fn read(
     dispatcher: &mut Dispatcher,
 ) -> Result<Check, RunnerError> {
     let mut rounds = Vec::new();
-    for &node in cluster.served() {
+    for &node in cluster.client_facing_nodes() {
         let led = make_leader(system, cluster, node).await;
         let before = dispatcher.events().len();
         if led.is_ok() {
@@ -55,13 +55,13 @@ fn check(rounds: &[(NodeId, Round)]) -> Check {
             Err(reason) => failures.push(format!("{node} did not become the leader: {reason}")),
         }
     }
-    let leaders = if led.is_empty() { "no node".to_owned() } else { words::list(&led) };
+    let leaders = if led.is_empty() { "no node".to_owned() } else { words::join_with_and(&led) };
     let summary = format!("the final reads were repeated with {leaders} as leader");
     if failures.is_empty() {
         let no_reads = "each node became the leader; the workload has no final reads".to_owned();
         return Check::new(NAME, Verdict::Valid, if led.is_empty() { no_reads } else { summary });
     }
-    report::checklist::unknown(NAME, summary, failures.join("; "))
+    report::checklist::unknown_check(NAME, summary, failures.join("; "))
 }
 
 async fn make_leader(system: &dyn System, cluster: &Cluster, node: NodeId) -> Result<(), String> {

@@ -43,7 +43,7 @@ impl<'a> EpisodeWatch<'a> {
         sequence: Arc<Sequence>,
         began: Instant,
     ) -> EpisodeWatch<'a> {
-        let ending = options.ending().map(|position| options.plan[position].start);
+        let ending = options.final_restart_index().map(|position| options.plan[position].start);
         EpisodeWatch {
             options,
             sequence,
@@ -103,7 +103,7 @@ impl<'a> EpisodeWatch<'a> {
 
     /// Returns when a recovery has failed.
     async fn judge(&mut self, system: &dyn System, cluster: &Cluster) {
-        let mut unconfirmed = self.sequence.unconfirmed();
+        let mut unconfirmed = self.sequence.watch_unconfirmed_recovery();
         loop {
             self.awaited = *unconfirmed.borrow_and_update();
             let recovery = async {
@@ -144,7 +144,7 @@ impl<'a> EpisodeWatch<'a> {
             *recovery = failed;
             return None;
         }
-        let latest = *self.sequence.unconfirmed().borrow();
+        let latest = *self.sequence.watch_unconfirmed_recovery().borrow();
         let Some(healed) = self.awaited.filter(|healed| Some(*healed) == latest) else {
             return Some(Duration::ZERO);
         };
@@ -161,7 +161,7 @@ impl<'a> EpisodeWatch<'a> {
             ", after episode {} ({} at {})",
             position + 1,
             episode.kinds.join(", "),
-            words::moment(
+            words::format_time(
                 (episode.start + self.sequence.delay_of_episode(position)).as_nanos() as u64
             )
         );
@@ -184,9 +184,9 @@ async fn begin_episodes(
     let mut waits = options.spec.await_recovery;
     for (position, episode) in sequence.episodes().iter().enumerate() {
         sleep_until((began + episode.start + delay).into()).await;
-        if waits && sequence.ready().now_or_never().is_none() {
+        if waits && sequence.wait_until_ready().now_or_never().is_none() {
             // If a fault cannot be healed, the remaining episodes keep their distances and are skipped.
-            waits = timeout(options.episode_timeout(), sequence.ready()).await.is_ok();
+            waits = timeout(options.episode_timeout(), sequence.wait_until_ready()).await.is_ok();
             delay = began.elapsed().saturating_sub(episode.start) + NOTICE;
         }
         sequence.decide_next_episode(delay);

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use check::promise::Part;
-use report::operations::{TimedOperation, pair};
+use report::operations::{TimedOperation, pair_events};
 use report::words;
 use workloads::checker::{Check, Verdict};
 use workloads::generator::{Invocation, only_reads};
@@ -205,7 +205,7 @@ impl FinalReads {
     }
 
     fn observe(&mut self, events: &[Event]) {
-        for operation @ TimedOperation { invocation, completion, .. } in pair(events) {
+        for operation @ TimedOperation { invocation, completion, .. } in pair_events(events) {
             let id = self.id(&invocation.f, &invocation.key, &invocation.value);
             if operation.outcome() == EventKind::Ok {
                 self.missing.remove(&id);
@@ -241,7 +241,7 @@ impl FinalReads {
             gaps.push(format!(
                 "{} of {} never succeeded, such as `{f}` of {}{}",
                 words::count(self.missing.len() as u64),
-                words::counted(self.planned as u64, "final read"),
+                words::format_count(self.planned as u64, "final read"),
                 words::shorten(&key.as_ref().unwrap_or(value).to_string(), TEXT_MAX),
                 ended_by(&read.error)
             ));
@@ -250,10 +250,14 @@ impl FinalReads {
             gaps.push(format!("no final `{f}` succeeded{}", ended_by(error)));
         }
         if gaps.is_empty() {
-            let reads = words::counted(self.planned as u64, "final read");
+            let reads = words::format_count(self.planned as u64, "final read");
             return Check::new(NAME, Verdict::Valid, format!("none of {reads} is missing"));
         }
-        report::checklist::unknown(NAME, "a lost write may have gone unnoticed", gaps.join("; "))
+        report::checklist::unknown_check(
+            NAME,
+            "a lost write may have gone unnoticed",
+            gaps.join("; "),
+        )
     }
 }
 

@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 use futures_util::future::join_all;
 use platform::NodeId;
 use report::checklist::{self, CLUSTER};
-use report::operations::pair;
+use report::operations::pair_events;
 use report::words;
 use systems::service::Exposure;
 use systems::{Client, System};
@@ -68,7 +68,7 @@ pub(crate) async fn check(
     events: &[Event],
     stop: &Stop,
 ) -> Check {
-    let unknown = |reason| checklist::unknown(CLUSTER, SUMMARY, reason);
+    let unknown = |reason| checklist::unknown_check(CLUSTER, SUMMARY, reason);
     let reads = reads_with_data(options, events);
     let succeeded = events.iter().filter(|event| event.kind == EventKind::Ok);
     let serving = BTreeSet::from_iter(succeeded.filter_map(node_of));
@@ -118,7 +118,7 @@ fn reads_with_data(options: &ResolvedRun, events: &[Event]) -> Option<ReadsWithD
     options.parts.iter().filter(|part| part.workload.is_built_in()).find_map(|part| {
         let effects = adapter_file.effects(part.workload.name);
         let events = part.clients.events(events);
-        let operations = pair(&events);
+        let operations = pair_events(&events);
         let reads = operations.iter().rev().filter_map(|operation| {
             let Event { f, key, value, .. } = operation.invocation;
             let f = *part.workload.required.iter().find(|required| *f == **required)?;
@@ -182,7 +182,7 @@ impl Probe<'_> {
     }
 
     fn is_over(&self, began: Instant) -> bool {
-        self.stop.requested() || overtime::is_over(began, self.limit())
+        self.stop.is_requested() || overtime::is_over(began, self.limit())
     }
 
     /// Repeats the latest reads on each node that runs.
@@ -190,7 +190,7 @@ impl Probe<'_> {
         let Some(ReadsWithData { workload, latest, .. }) = &self.reads else {
             return BTreeMap::new();
         };
-        for &node in self.cluster.served() {
+        for &node in self.cluster.client_facing_nodes() {
             let connect =
                 || self.system.workload_client(node, self.cluster.address(node), workload);
             self.clients.entry(node).or_insert_with(connect);
@@ -210,7 +210,12 @@ impl Probe<'_> {
 
     /// The nodes without evidence.
     fn missing(&self) -> Vec<NodeId> {
-        self.cluster.served().iter().copied().filter(|it| !self.members.contains(it)).collect()
+        self.cluster
+            .client_facing_nodes()
+            .iter()
+            .copied()
+            .filter(|it| !self.members.contains(it))
+            .collect()
     }
 
     /// The error is the reason why the evidence is missing. `serving` are the nodes that served operations.
@@ -229,12 +234,13 @@ impl Probe<'_> {
         if self.missing().is_empty() {
             return valid("each node has served operations, or has the digest of the leader");
         }
-        let silent = words::list(&Vec::from_iter(self.missing().iter().map(NodeId::to_string)));
+        let silent =
+            words::join_with_and(&Vec::from_iter(self.missing().iter().map(NodeId::to_string)));
         let silent = format!("{silent} served no operation");
         let adapter_file = self.options.adapter_file();
         if !adapter_file.has_failover() {
-            let check = checklist::unknown(CLUSTER, SUMMARY, silent);
-            return Ok(checklist::waived(check, "`failover = false` in the adapter file"));
+            let check = checklist::unknown_check(CLUSTER, SUMMARY, silent);
+            return Ok(checklist::mark_waived(check, "`failover = false` in the adapter file"));
         }
         let can_kill = adapter_file.external.is_none()
             && self.cluster.service_of(self.leader).exposures.contains(&Exposure::Kill);
@@ -243,7 +249,7 @@ impl Probe<'_> {
         }
         let outcome = self.fail_over().await;
         if self.options.spec.hold {
-            self.run_only(self.cluster.served())?;
+            self.run_only(self.cluster.client_facing_nodes())?;
         }
         match outcome {
             Ok(summary) => valid(&summary),
@@ -289,7 +295,7 @@ impl Probe<'_> {
     /// Step 4: kills one leader after the other, and checks that the new leaders return data. The error says what was
     /// seen instead.
     async fn fail_over(&mut self) -> Result<String, String> {
-        let mut running = self.cluster.served().to_vec();
+        let mut running = self.cluster.client_facing_nodes().to_vec();
         let (nodes, first) = (running.len(), self.leader);
         let mut slowest = Duration::ZERO;
         for _ in 0..((nodes - 1) / 2).max(1) {
@@ -321,7 +327,8 @@ impl Probe<'_> {
 
     /// Kills all other nodes, and starts those of `nodes` that were killed.
     fn run_only(&mut self, nodes: &[NodeId]) -> Result<(), String> {
-        for &node in self.cluster.served().iter().filter(|node| !nodes.contains(node)) {
+        for &node in self.cluster.client_facing_nodes().iter().filter(|node| !nodes.contains(node))
+        {
             if self.killed.insert(node) {
                 self.cluster
                     .kill(node)

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::join;
 use nemesis::Injector;
-use nemesis::faults::strike;
+use nemesis::faults::event_triggered_fault;
 use nemesis::pausable::PausableClients;
 use nemesis::plan::PlannedFault;
 use nemesis::record::{FaultRecord, OPTIONAL};
@@ -78,7 +78,7 @@ pub struct Setting<'a> {
 }
 
 /// Executes phases 2 to 4 on a cluster that serves.
-pub async fn record(
+pub async fn run_recorded_phases(
     Setting { options, chosen, run_folder }: Setting<'_>,
     system: &Arc<dyn System>,
     cluster: &Arc<Cluster>,
@@ -98,7 +98,7 @@ pub async fn record(
     }
     let adapter_file = options.adapter_file();
     let nodes_of_workers: Vec<NodeId> = (0..options.concurrency)
-        .map(|worker| cluster.served()[worker % cluster.served().len()])
+        .map(|worker| cluster.client_facing_nodes()[worker % cluster.client_facing_nodes().len()])
         .collect();
     let scheduler = sources::scheduler(options, system.as_ref(), &nodes_of_workers, &plan);
     let first_slots = scheduler.first_slots();
@@ -131,14 +131,15 @@ pub async fn record(
         }
     };
     let clients = PausableClients::new(options.concurrency);
-    let mut workers = Workers::with_slots(&clients, &factory, options.limits(), &first_slots);
+    let mut workers =
+        Workers::with_slots(&clients, &factory, options.operation_time_limits(), &first_slots);
     tokio::select! {
         biased;
         () = async {
             if !is_rehearsal {
                 cluster.supervise(system.before_load()).await;
             }
-            workers.opened().await
+            workers.wait_until_opened().await
         } => {}
         () = stop.wait() => {}
     }
@@ -156,7 +157,7 @@ pub async fn record(
         None
     };
     let sequence = Arc::new(if spec.episodes {
-        Sequence::in_episodes(&options.plan, options.ending())
+        Sequence::in_episodes(&options.plan, options.final_restart_index())
     } else {
         Sequence::new(&options.plan)
     });
@@ -177,11 +178,12 @@ pub async fn record(
     );
     let services =
         if adapter_file.has_services() { adapter_file.services(spec.nodes) } else { Vec::new() };
-    let mut nemesis =
-        NemesisThread::serving(injector.among(services).in_sequence(sequence.clone()))?;
+    let mut nemesis = NemesisThread::spawn_thread(
+        injector.with_services(services).in_sequence(sequence.clone()),
+    )?;
     let mut episodes = spec.episodes.then(|| EpisodeWatch::new(options, sequence.clone(), began));
     let began_at = jiff::Timestamp::now().as_nanosecond();
-    let roles = RoleWatch::recording(
+    let roles = RoleWatch::start_recording(
         cluster.clone(),
         &run_folder.file("roles.jsonl"),
         began,
@@ -195,7 +197,7 @@ pub async fn record(
     let compared = spec
         .compare_every
         .map(|pause| ReplicaWatch::start(system.clone(), addresses.clone(), pause, began));
-    progress.began(began);
+    progress.set_start_time(began);
     let mut background = system.background_clients(&addresses);
     let memory = options.setup.as_ref().map_or(0, |setup| setup.get(&processes::MEMORY));
     // The memory of a process is not repeated exactly.
@@ -222,7 +224,9 @@ pub async fn record(
         dispatcher.leave_operations_open();
     }
     dispatcher.read_first_after_outages(cluster.clone());
-    dispatcher.end_load_with(options.ending().map(|ending| timed(&options.plan[..ending]).len()));
+    dispatcher.end_load_with(
+        options.final_restart_index().map(|ending| timed(&options.plan[..ending]).len()),
+    );
     let mut facts = RunFacts {
         recovery_limit: options.spec.recovery_limit.as_nanos() as u64,
         began_at: u64::try_from(began_at).ok(),
@@ -251,7 +255,7 @@ pub async fn record(
     };
     system.end_load();
     if let Err(error) = main {
-        facts.harness_failures.push(output::chain(&error));
+        facts.harness_failures.push(output::format_error_chain(&error));
     }
     let mut untested = untested_faults::untested(
         &dispatched.faults,
@@ -263,7 +267,7 @@ pub async fn record(
         untested.iter_mut().for_each(|fault| fault.parameters[OPTIONAL] = true.into());
     }
     if let Err(error) = dispatcher.record_faults(untested, &mut dispatched) {
-        facts.harness_failures.push(output::chain(&error));
+        facts.harness_failures.push(output::format_error_chain(&error));
     }
     if options.is_paced() && !dispatched.interrupted && dispatched.proved.is_none() {
         let had_no_turn = |name: &&str| dispatched.faults.iter().all(|fault| fault.kind != *name);
@@ -272,7 +276,10 @@ pub async fn record(
     }
     facts.interrupted = dispatched.interrupted;
     if let Some(proved) = &dispatched.proved {
-        output::note(&format!("--fail-fast ends the run: {}", report::shown::line(proved)));
+        output::note(&format!(
+            "--fail-fast ends the run: {}",
+            report::shown::shortened_line(proved)
+        ));
     }
     facts.proved = dispatched.proved.take();
     let not_undone = dispatched.faults.iter().filter_map(|fault| fault.heal_failure.clone());
@@ -302,9 +309,9 @@ pub async fn record(
             let commands =
                 until_stopped(system.as_ref(), &mut stop, dispatcher.await_open_operations());
             if let ((), Err(error)) = join(measured, commands).await {
-                facts.harness_failures.push(output::chain(&error));
+                facts.harness_failures.push(output::format_error_chain(&error));
             }
-            facts.interrupted |= stop.requested();
+            facts.interrupted |= stop.is_requested();
         } else if let Some(waited) = waited
             && let Err(error) = recovery::measure(
                 system.as_ref(),
@@ -317,7 +324,7 @@ pub async fn record(
             )
             .await
         {
-            facts.harness_failures.push(output::chain(&error));
+            facts.harness_failures.push(output::format_error_chain(&error));
         }
         if facts.harness_failures.is_empty() {
             let healed = began + facts.final_heal.map_or(healed, Duration::from_nanos);
@@ -330,7 +337,9 @@ pub async fn record(
                 &dispatched.faults,
                 &mut recovery,
             );
-            facts.harness_failures.extend(waited.await.err().map(|error| output::chain(&error)));
+            facts
+                .harness_failures
+                .extend(waited.await.err().map(|error| output::format_error_chain(&error)));
         }
     };
     crash_watch.note_heal();
@@ -349,7 +358,7 @@ pub async fn record(
         episodes.name_episode(&mut recovery);
     }
     recovery.note(&mut facts);
-    if let Some(settle) = options.settle().filter(|_| !is_cut_short) {
+    if let Some(settle) = options.settle_time().filter(|_| !is_cut_short) {
         // Also after Ctrl-C, because early final reads would look like lost writes.
         tokio::time::sleep(settle).await;
     }
@@ -380,13 +389,13 @@ pub async fn record(
         };
         match read {
             Ok(check) => node_checks.extend(check),
-            Err(error) => facts.harness_failures.push(output::chain(&error)),
+            Err(error) => facts.harness_failures.push(output::format_error_chain(&error)),
         }
     }
     if checklist.has(LEADERS) && facts.recovery.is_some() {
         match each_leader::read(system.as_ref(), cluster, &mut dispatcher).await {
             Ok(check) => node_checks.push(check),
-            Err(error) => facts.harness_failures.push(output::chain(&error)),
+            Err(error) => facts.harness_failures.push(output::format_error_chain(&error)),
         }
     }
     let has_recovered = facts.recovery.is_some();
@@ -398,25 +407,26 @@ pub async fn record(
     // No other read may follow these, because the last read decides whether a write is lost.
     if !is_cut_short
         && facts.harness_failures.is_empty()
-        && let Err(error) = convergence::wait(&mut dispatcher, options, first_final, replicas).await
+        && let Err(error) =
+            convergence::complete_final_reads(&mut dispatcher, options, first_final, replicas).await
     {
-        facts.harness_failures.push(output::chain(&error));
+        facts.harness_failures.push(output::format_error_chain(&error));
     }
     // Nodes that do not serve again had no second chance to write.
     if facts.recovery.is_some() {
-        let untested = unused_disks::untested(
+        let untested = unused_disks::untested_fault_records(
             &dispatched.faults,
             cluster,
             options,
             &data_in_memory.changed(system.as_ref(), cluster),
         );
         if let Err(error) = dispatcher.record_faults(untested, &mut dispatched) {
-            facts.harness_failures.push(output::chain(&error));
+            facts.harness_failures.push(output::format_error_chain(&error));
         }
     }
     facts.end = began.elapsed().as_nanos() as u64;
     let starved = resources.as_ref().map(ResourceWatch::starved).unwrap_or_default();
-    facts.node_findings = background.leave().await;
+    facts.node_findings = background.stop().await;
     if let Some(resources) = resources
         && let Err(error) = resources.stop().await
     {
@@ -451,11 +461,11 @@ pub async fn record(
     });
     load.recovery_limit = limits.fold(recovery.limit, Duration::max).as_nanos() as u64;
     if let Err(error) = load.write(&run_folder.path()) {
-        facts.harness_failures.push(output::chain(&error));
+        facts.harness_failures.push(output::format_error_chain(&error));
     }
     facts.shed_starts = load.dropped.iter().map(|backlog| backlog.count).sum();
     let ordinary_events = dispatcher.events().len();
-    if spec.control.is_some() && facts.recovery.is_some() && !stop.requested() {
+    if spec.control.is_some() && facts.recovery.is_some() && !stop.is_requested() {
         let (system, dispatcher, stop) = (system.as_ref(), &mut dispatcher, stop.clone());
         let subject = control::Subject { options, system, cluster, dispatcher, folder, stop };
         node_checks.push(match rehearsal.transpose() {
@@ -554,7 +564,7 @@ fn load_record(
 
 /// The faults that the scheduler begins. The tracer of a simulation begins the others.
 fn timed(plan: &[PlannedFault]) -> Vec<PlannedFault> {
-    plan.iter().filter(|planned| strike(planned).is_none()).cloned().collect()
+    plan.iter().filter(|planned| event_triggered_fault(planned).is_none()).cloned().collect()
 }
 
 fn note_left_out(options: &ResolvedRun, kinds: &[&str]) {

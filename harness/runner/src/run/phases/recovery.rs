@@ -88,8 +88,8 @@ pub(in crate::run) async fn measure(
     if serves {
         cluster.note_serving();
     }
-    if serves && options.ending().is_some() {
-        final_reads::read_first(dispatcher, options, cluster.served().len()).await?;
+    if serves && options.final_restart_index().is_some() {
+        final_reads::read_first(dispatcher, options, cluster.client_facing_nodes().len()).await?;
     }
     let mut time = waited + began.elapsed();
     if serves {
@@ -130,7 +130,11 @@ async fn probe_survivors(
     let only_exits =
         recovery.failures.iter().all(|it| it.node.is_some_and(|node| crashed.contains(&node)));
     let survivors = BTreeSet::from_iter(
-        cluster.served().iter().filter(|it| !crashed.contains(it)).map(NodeId::to_string),
+        cluster
+            .client_facing_nodes()
+            .iter()
+            .filter(|it| !crashed.contains(it))
+            .map(NodeId::to_string),
     );
     let proof = proof_of_service(options, cluster, dispatcher.events()).only_on(&survivors);
     if only_exits && survivors.len() > crashed.len() && !proof.is_complete() {
@@ -369,7 +373,7 @@ fn proof_of_service(options: &ResolvedRun, cluster: &Cluster, events: &[Event]) 
     if options.adapter.as_ref().is_none_or(|adapter| adapter.protocol().is_some()) {
         return proof;
     }
-    let with_clients = cluster.served().iter().take(options.concurrency);
+    let with_clients = cluster.client_facing_nodes().iter().take(options.concurrency);
     let nodes: BTreeSet<String> = with_clients.map(NodeId::to_string).collect();
     let end = healthy_time(options);
     let healthy = events.partition_point(|event| Duration::from_nanos(event.time) < end);

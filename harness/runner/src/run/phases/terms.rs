@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use platform::NodeId;
-use report::checklist::unknown;
+use report::checklist::unknown_check;
 use report::results::RoleSample;
 use report::words;
 use workloads::checker::{Check, Verdict};
@@ -21,7 +21,7 @@ pub(in crate::run) struct Conflict {
 
 /// The terms and nodes of the leaders. A status without a term has the term 0.
 fn claims(sample: &RoleSample) -> impl Iterator<Item = (u64, NodeId)> {
-    let leaders = sample.nodes.iter().filter(|(_, role)| role.leads() && role.term > 0);
+    let leaders = sample.nodes.iter().filter(|(_, role)| role.is_leader() && role.term > 0);
     leaders.map(|(node, role)| (role.term, *node))
 }
 
@@ -50,27 +50,28 @@ pub fn check(samples: &[RoleSample], are_true: Option<bool>) -> Check {
         let remedy = "set `true-terms = true` in [client] if the system guarantees at most one \
                       leader per term, and `false` otherwise";
         return match conflict.filter(|_| has_leader) {
-            Some(conflict) => unknown(TERMS, conflict.sentence(), remedy),
+            Some(conflict) => unknown_check(TERMS, conflict.sentence(), remedy),
             None => valid("no leader had a rival in its term at the same time".to_owned()),
         };
     }
     match count(samples) {
         Err(conflict) => Check::new(TERMS, Verdict::Invalid, conflict.sentence()),
-        Ok(0) => unknown(
+        Ok(0) => unknown_check(
             TERMS,
             "no leader has reported a term",
             "`true-terms` (at most one leader per term) needs a `term` above 0 in the status",
         ),
-        Ok(terms) => {
-            valid(format!("no second leader was seen in {}", words::counted(terms as u64, "term")))
-        }
+        Ok(terms) => valid(format!(
+            "no second leader was seen in {}",
+            words::format_count(terms as u64, "term")
+        )),
     }
 }
 
 impl Conflict {
     fn sentence(&self) -> String {
         let Conflict { term, nodes: [first, second], span } = self;
-        let [since, time] = [span.start, span.end].map(words::moment);
+        let [since, time] = [span.start, span.end].map(words::format_time);
         format!("term {term} has two leaders: {first} at {since}, and {second} at {time}")
     }
 }

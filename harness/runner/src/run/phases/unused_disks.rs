@@ -59,7 +59,7 @@ impl DataInMemory {
 }
 
 /// New records for these faults, with the outcome `indeterminate`.
-pub(super) fn untested(
+pub(super) fn untested_fault_records(
     faults: &[FaultRecord],
     cluster: &Cluster,
     options: &ResolvedRun,

@@ -98,7 +98,7 @@ pub fn note_omitted_faults(kinds: &[&FaultKind]) {
 }
 
 /// The reason why the system does not support this run, on one line. `None` if it does.
-pub fn refusal(spec: &RunSpec) -> Option<String> {
+pub fn refusal_reason(spec: &RunSpec) -> Option<String> {
     ResolvedRun::resolve(spec.clone()).err().map(|BadUsage(reason)| reason.replace('\n', "; "))
 }
 
@@ -174,7 +174,7 @@ pub(super) fn check_exposures(run: &ResolvedRun) -> Result<(), String> {
         _ => run
             .parts
             .iter()
-            .find_map(|part| read_only::refusal(&adapter_file, part.workload))
+            .find_map(|part| read_only::refusal_reason(&adapter_file, part.workload))
             .map_or(Ok(()), |reason| Err(format!("--read-only-nodes: {reason}"))),
     }
 }
@@ -188,7 +188,9 @@ pub(super) fn check_added_operations(run: &ResolvedRun) -> Result<(), BadUsage> 
             "--with-operations: the workload {} has no optional operations",
             run.workload_name()
         ))),
-        Some(name) => Err(crate::usage::unknown("optional operation", name, known.into_iter())),
+        Some(name) => {
+            Err(crate::usage::unknown_name_error("optional operation", name, known.into_iter()))
+        }
         None => Ok(()),
     }
 }

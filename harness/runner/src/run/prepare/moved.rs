@@ -10,7 +10,7 @@ use crate::run::RunSpec;
 use crate::scenario::{self, Options, Scenario};
 
 /// `spec` with the paths that the files of its scenario have now.
-pub fn followed(spec: RunSpec) -> RunSpec {
+pub fn with_current_paths(spec: RunSpec) -> RunSpec {
     let read = spec.scenario.clone().and_then(|path| Some((Scenario::read(&path).ok()?, path)));
     match read {
         Some((scenario, path)) => followed_from(spec, &scenario.options, &path),
@@ -124,9 +124,9 @@ mod tests {
         let options =
             "adapter = '/ci/db/tests/my-db.toml'\nsearch-path = '/ci/db/env/bin:/opt/bin'";
         std::fs::write(&scenario, format!("format = 1\n[options]\n{options}")).unwrap();
-        let spec = followed(RunSpec::from_scenario(&scenario).unwrap());
+        let spec = with_current_paths(RunSpec::from_scenario(&scenario).unwrap());
         assert_eq!(spec.adapter, Some(root.join("tests/my-db.toml")));
         assert_eq!(spec.search_path, Some(format!("{}/env/bin:/opt/bin", root.display())));
-        assert_eq!(followed(spec.clone()), spec);
+        assert_eq!(with_current_paths(spec.clone()), spec);
     }
 }

@@ -44,8 +44,8 @@ pub fn check(run: &ResolvedRun) -> Result<(), BadUsage> {
     }
     Err(BadUsage(format!(
         "--near has {}, and the run has {} at events\nhint: give one time for each such step, in their order",
-        words::counted(given as u64, "time"),
-        words::counted(steps as u64, "step"),
+        words::format_count(given as u64, "time"),
+        words::format_count(steps as u64, "step"),
     )))
 }
 
@@ -59,7 +59,7 @@ pub(in crate::run) fn check_events(run: &ResolvedRun, faults: &[FaultRecord]) ->
         None => Check::new(EVENTS, Verdict::Valid, "the event of each step came".to_owned()),
         Some(position) => {
             let summary = format!("the event of `{}` never came", steps[position]);
-            checklist::unknown(EVENTS, summary, MISSED)
+            checklist::unknown_check(EVENTS, summary, MISSED)
         }
     }
 }
@@ -94,7 +94,7 @@ pub(in crate::run) fn replacement(
     };
     spec.scenario = None;
     let mut earlier_checks = run.earlier_checks.clone();
-    earlier_checks.push(checklist::unknown(EVENTS, sentences.join("; "), MISSED));
+    earlier_checks.push(checklist::unknown_check(EVENTS, sentences.join("; "), MISSED));
     Some(ResolvedRun { earlier_checks, ..ResolvedRun::resolve(spec).ok()? })
 }
 

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use nemesis::fault::{ClusterShape, FaultKind, fault_kind};
-use nemesis::faults::trigger;
-use nemesis::plan::{MARGIN, PlanOptions, PlannedFault, Program, paced, plan};
+use nemesis::faults::parse_trigger;
+use nemesis::plan::{MARGIN, PlanOptions, PlannedFault, Program, plan, plan_paced_faults};
 use nemesis::spec::FaultSpec;
-use systems::seed::stream;
+use systems::seed::stream_seed;
 
 use crate::run::spec::Ending;
 use crate::run::{RunSpec, World};
@@ -42,7 +42,7 @@ pub(super) fn written_plan(
             )));
         }
         if let Ok(Err(reason)) =
-            fault_kind(&step.fault).map(|kind| trigger(kind, variant, spec.nodes))
+            fault_kind(&step.fault).map(|kind| parse_trigger(kind, variant, spec.nodes))
         {
             return Err(BadUsage(format!(
                 "the step `{step}`: {reason}\nhint: see docs/reference/faults.md#faults-at-events"
@@ -53,10 +53,10 @@ pub(super) fn written_plan(
     // The error of `planned` has no place for the reason.
     for (number, step) in (1..).zip(steps) {
         step.spec()
-            .and_then(|fault| fault.fault(cluster, 0))
+            .and_then(|fault| fault.resolve_fault(cluster, 0))
             .map_err(|reason| BadUsage(format!("step {number}: {reason}")))?;
     }
-    let setting = Setting { cluster, time_limit: spec.time_limit, seed: stream(seed, "plan") };
+    let setting = Setting { cluster, time_limit: spec.time_limit, seed: stream_seed(seed, "plan") };
     scenario::planned(steps, &setting).map_err(|error| BadUsage(error.to_string()))
 }
 
@@ -92,7 +92,8 @@ pub(super) fn with_named_variants(
         let variants =
             named.iter().filter(|(name, _)| *name == kind.name).map(|(_, variant)| variant);
         for variant in variants.clone().flatten() {
-            let fault = FaultSpec::parse(kind, Some(variant)).and_then(|it| it.fault(cluster, 0));
+            let fault =
+                FaultSpec::parse(kind, Some(variant)).and_then(|it| it.resolve_fault(cluster, 0));
             fault.map_err(|reason| {
                 BadUsage(format!("--faults {} {variant}: {reason}", kind.name))
             })?;
@@ -118,7 +119,7 @@ pub fn drawn_plan(
         options.interval = default_interval(spec);
     }
     if faults.is_empty() || options.interval.is_zero() {
-        return Ok(paced(&options));
+        return Ok(plan_paced_faults(&options));
     }
     if options.interval < INTERVAL_MIN {
         return Err(BadUsage(
@@ -150,6 +151,6 @@ pub(super) fn plan_options(
         keep_quorum: spec.keep_quorum,
         program: spec.program,
         at_once_max: spec.faults_at_once,
-        seed: stream(seed, "plan"),
+        seed: stream_seed(seed, "plan"),
     }
 }

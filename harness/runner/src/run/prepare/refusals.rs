@@ -30,7 +30,7 @@ pub(in crate::run) fn check_visible<'a>(
 ) -> Result<(), BadUsage> {
     let mut hidden = paths.filter(|path| {
         path.canonicalize()
-            .is_ok_and(|real| !tracer::is_of_host(&real) && places.inside(&real) == real)
+            .is_ok_and(|real| !tracer::is_of_host(&real) && places.simulated_path(&real) == real)
     });
     let Some(path) = hidden.next() else { return Ok(()) };
     Err(BadUsage(format!(

@@ -31,7 +31,7 @@ use crate::run::spec::random_seed;
 use crate::run::spec::search_path;
 use crate::run::spec::{Ending, RunSpec};
 use crate::scenario::{self, Scenario, Step};
-use crate::usage::{BadUsage, check_bug, unknown};
+use crate::usage::{BadUsage, check_bug, unknown_name_error};
 
 /// Limits of `--rate`, in operations per second.
 const RATE_MIN: f64 = 0.001;
@@ -97,7 +97,7 @@ impl ResolvedRun {
     /// Like `resolve`, for the run that this process executes, and also sets this process's PATH. Must be called while
     /// the process has one thread.
     pub fn resolve_own(spec: RunSpec) -> Result<ResolvedRun, BadUsage> {
-        let spec = super::moved::followed(spec);
+        let spec = super::moved::with_current_paths(spec);
         let Some(folders) = &spec.search_path else { return ResolvedRun::resolve(spec) };
         search_path::apply(folders, spec.world);
         let has_folders = !folders.is_empty();
@@ -211,12 +211,13 @@ impl ResolvedRun {
     /// Whether the nodes get disks that can fail. In a simulation `--disk-model` is enough, so that
     /// a power loss can be added to the run later.
     pub fn has_disks(&self) -> bool {
-        self.needs(Requirement::Disk) || self.spec.disk_model.is_some() && self.spec.is_simulated()
+        self.has_requirement(Requirement::Disk)
+            || self.spec.disk_model.is_some() && self.spec.is_simulated()
     }
 
     /// The position in the plan of a last restart of all nodes. That of `--ending` is an ordinary step
     /// in scenarios and inside a simulation.
-    pub fn ending(&self) -> Option<usize> {
+    pub fn final_restart_index(&self) -> Option<usize> {
         let earliest = self.spec.time_limit.saturating_sub(ENDING_LEAD);
         self.plan.iter().rposition(|planned| {
             planned.start >= earliest
@@ -227,7 +228,7 @@ impl ResolvedRun {
 
     /// Whether the system's reactions postpone the steps. Episodes and an ending need their planned times.
     pub(crate) fn is_paced(&self) -> bool {
-        let has_own_times = self.spec.episodes || self.ending().is_some();
+        let has_own_times = self.spec.episodes || self.final_restart_index().is_some();
         self.spec.paced && !has_own_times && !self.adapter_file().has_own_load()
     }
 
@@ -261,7 +262,7 @@ impl ResolvedRun {
     }
 
     /// Whether a fault of this run has this requirement.
-    pub fn needs(&self, requirement: Requirement) -> bool {
+    pub fn has_requirement(&self, requirement: Requirement) -> bool {
         self.faults.iter().any(|kind| kind.requirements.contains(&requirement))
     }
 
@@ -276,7 +277,7 @@ impl ResolvedRun {
     }
 
     /// The fixed wait before the final reads, if the run or its adapter file has one.
-    pub fn settle(&self) -> Option<Duration> {
+    pub fn settle_time(&self) -> Option<Duration> {
         self.spec.settle.or(self.adapter_file().settle())
     }
 
@@ -308,13 +309,13 @@ impl ResolvedRun {
     }
 
     /// Time limits of operations. The wall-clock limit is longer if clients may be paused.
-    pub fn limits(&self) -> Limits {
+    pub fn operation_time_limits(&self) -> Limits {
         let running = match self.adapter_file().has_own_load() {
             // Its client ends a command.
             true => self.longest_load() + self.time_of_services(),
             false => self.spec.operation_timeout,
         };
-        if self.needs(Requirement::Clients) {
+        if self.has_requirement(Requirement::Clients) {
             Limits { running, total: running + self.spec.time_limit }
         } else {
             Limits { running, total: running }
@@ -421,7 +422,7 @@ fn settings(spec: &RunSpec, adapter_file: &Adapter) -> Result<Settings, BadUsage
 /// The workloads of `--workload`, if they can run together.
 fn workloads(spec: &RunSpec, subject: &Subject) -> Result<Vec<&'static Workload>, BadUsage> {
     let mut workloads = Vec::new();
-    for name in combined::parts(&spec.workload) {
+    for name in combined::workload_names(&spec.workload) {
         let workload = subject.workload(name)?;
         if !subject.adapter_file.has_own_load() {
             promise::check_models(workload).map_err(BadUsage)?;
@@ -429,7 +430,7 @@ fn workloads(spec: &RunSpec, subject: &Subject) -> Result<Vec<&'static Workload>
         let left_out = spec.without_operations.as_deref();
         workloads.push(super::fit::without_operations(&subject.adapter_file, workload, left_out)?);
     }
-    match combined::refusal(&subject.adapter_file, &workloads) {
+    match combined::refusal_reason(&subject.adapter_file, &workloads) {
         Some(reason) => Err(BadUsage(format!("{reason}\nhint: run each workload separately"))),
         None => Ok(workloads),
     }
@@ -460,9 +461,9 @@ fn promise(
     let is_linearizable = spec.read_mode == ReadMode::Linearizable && spec.judge_as.is_none();
     let promised = adapter_file.promise(workload.name).filter(|_| is_linearizable);
     let property = spec.property.as_deref().or(promised).map(|name| {
-        promise::offered(workload)
-            .find(|offered| *offered == name)
-            .ok_or_else(|| unknown("property", name, promise::offered(workload)))
+        promise::checkable_properties(workload).find(|offered| *offered == name).ok_or_else(|| {
+            unknown_name_error("property", name, promise::checkable_properties(workload))
+        })
     });
     let read_mode = spec.judge_as.unwrap_or(spec.read_mode);
     Ok(Promise { read_mode, property: property.transpose()? })
@@ -591,7 +592,8 @@ fn setup(
     }
     spec.check(table).map_err(|error| BadUsage(format!("--setup: {error}")))?;
     let interfaces = parts.iter().map(|part| part.workload.interface);
-    let mut setup = interfaces.fold(Setup::from_seed(table, spec, seed), processes::adjust);
+    let mut setup =
+        interfaces.fold(Setup::from_seed(table, spec, seed), processes::set_dependent_parameters);
     if parts.len() > 1 {
         processes::make_room(&mut setup, clients);
     }

@@ -70,7 +70,7 @@ pub(super) fn check_steps(run: &ResolvedRun) -> Result<(), String> {
         }
         let Some(name) = spec.service else { continue };
         if services.iter().all(|service| service.name != name && service.group != name) {
-            let known = adapter_file.legend().unwrap_or_else(|| "none".to_owned());
+            let known = adapter_file.services_text().unwrap_or_else(|| "none".to_owned());
             return Err(format!(
                 "the step `{} {variant}` names no service\nhint: there are {known}",
                 planned.kind.name

@@ -10,7 +10,7 @@ use workloads::workload::Workload;
 use crate::bundled;
 use crate::run::RunSpec;
 use crate::run::spec::DEFAULT_SYSTEM;
-use crate::usage::{BadUsage, unknown};
+use crate::usage::{BadUsage, unknown_name_error};
 
 /// A system with its adapter file.
 #[derive(Clone)]
@@ -47,7 +47,7 @@ impl Subject {
 
     fn read(system: &str, given: &Path, out: &Path) -> Result<Subject, BadUsage> {
         let shown = given.display();
-        let path = bundled::adapter(given, out)
+        let path = bundled::resolve_adapter_path(given, out)
             .map_err(|error| BadUsage(format!("cannot write {shown}: {error}")))?;
         let adapter_file = Adapter::read(&path).map_err(|error| BadUsage(error.to_string()))?;
         let implied = adapter_file.entry();
@@ -94,7 +94,7 @@ impl Subject {
         }
         let names = offered.iter().map(|workload| workload.name);
         if registry::workload(name).is_none() {
-            return Err(unknown("workload", name, names));
+            return Err(unknown_name_error("workload", name, names));
         }
         Err(BadUsage(format!(
             "the system {} does not offer the workload {name}\nhint: it offers {}",
@@ -112,5 +112,5 @@ fn entry(name: &str) -> Result<&'static SystemEntry, BadUsage> {
         )));
     }
     let known = SYSTEMS.iter().map(|entry| entry.name);
-    systems::system(name).ok_or_else(|| unknown("system", name, known))
+    systems::system(name).ok_or_else(|| unknown_name_error("system", name, known))
 }

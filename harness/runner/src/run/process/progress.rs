@@ -51,13 +51,13 @@ impl ProgressPrinter {
             "workload {}, {faults}, system {}, {}, seed {}",
             info.workload,
             info.system_with_version(),
-            workloads::plural::counted(u64::from(info.nodes), "node"),
+            workloads::plural::format_count(u64::from(info.nodes), "node"),
             info.seed
         ));
         if let Some(setup) = &info.setup {
             output::note(&format!("setup {setup}"));
         }
-        if let Some(services) = info.services() {
+        if let Some(services) = info.services_text() {
             output::note(&format!("services {services}"));
         }
         let remarks = info.options[ADAPTER_FILE][REMARKS].as_array().into_iter().flatten();
@@ -68,7 +68,7 @@ impl ProgressPrinter {
     }
 
     /// Sets the start time of the run.
-    pub fn began(&mut self, began: Instant) {
+    pub fn set_start_time(&mut self, began: Instant) {
         self.began = Some(began);
     }
 

@@ -72,7 +72,7 @@ impl Stop {
     }
 
     /// Whether a stop was requested.
-    pub fn requested(&self) -> bool {
+    pub fn is_requested(&self) -> bool {
         *self.requested.borrow()
     }
 

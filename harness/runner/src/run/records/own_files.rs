@@ -109,7 +109,7 @@ pub fn of_campaign(folder: &Path) -> Vec<OwnFile> {
 }
 
 /// The existing files in a `folder` that Breakwater is known to have created, such as that of a run.
-pub fn below(folder: &Path) -> Vec<OwnFile> {
+pub fn list_below(folder: &Path) -> Vec<OwnFile> {
     let mut files = Vec::new();
     match read(folder) {
         Some(names) => list(folder, names, &mut files),
@@ -145,11 +145,14 @@ pub fn remove_file(path: &Path) -> anyhow::Result<()> {
 
 /// Deletes the recorded files in `folder`. If it has no record, as the parent of several runs has not,
 /// does so in each of its subfolders.
-pub fn clear(folder: &Path) -> anyhow::Result<()> {
+pub fn delete_recorded_files(folder: &Path) -> anyhow::Result<()> {
     if has_record(folder) {
-        return remove(folder, &below(folder));
+        return remove(folder, &list_below(folder));
     }
-    children(folder).iter().filter(|it| is_folder(it)).try_for_each(|it| clear(it))?;
+    children(folder)
+        .iter()
+        .filter(|it| is_folder(it))
+        .try_for_each(|it| delete_recorded_files(it))?;
     remove(folder, &[])
 }
 
@@ -230,7 +233,7 @@ fn visit(owner: &Path, name: PathBuf, files: &mut Vec<OwnFile>) {
     if !is_plain_folder(owner, &name) {
         files.push(OwnFile { owner: owner.into(), name });
     } else if has_record(&path) || is_run(&path) {
-        files.append(&mut below(&path));
+        files.append(&mut list_below(&path));
     } else {
         walk(owner, &path, files);
     }

@@ -111,21 +111,21 @@ fn command_in(
     {
         container.share(&image, shared);
     }
-    if container.shares(&here) {
+    if container.is_shared_path(&here) {
         container.working_folder = here;
     }
     let own = [
         (HARNESS_VARIABLE, recorded.name.clone()),
         (command_line::PROGRAM, command_line::program()),
     ];
-    let variables = own.into_iter().chain(images::environment());
+    let variables = own.into_iter().chain(images::images_env_var());
     container.environment.extend(variables.map(|(name, value)| (name.to_owned(), value)));
 
     output::note(&format!("entering the image {}", output::one_line(&image.source().to_string())));
     let arguments = std::env::args_os()
         .skip(1)
         .map(|word| if word == run { folder.clone().into() } else { word });
-    let launcher = container.command(vec![program]);
+    let launcher = container.host_command(vec![program]);
     let mut command = Command::new(&launcher[0]);
     command.args(&launcher[1..]).args(arguments);
     Ok(command)

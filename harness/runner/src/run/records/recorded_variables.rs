@@ -18,8 +18,8 @@ pub fn warn_of_changes(run: &Path, adapter_file: &Path) {
     let recorded =
         || serde_json::from_slice::<VariableHashes>(&std::fs::read(run.join(FILE)).ok()?).ok();
     // The new run reports an adapter file that cannot be read.
-    let changes =
-        recorded().and_then(|recorded| Some(recorded.changes(&Adapter::read(adapter_file).ok()?)));
+    let changes = recorded()
+        .and_then(|recorded| Some(recorded.describe_changes(&Adapter::read(adapter_file).ok()?)));
     for change in changes.unwrap_or_default() {
         output::note(&format!("warning: the run may not repeat: {}", output::one_line(&change)));
     }

@@ -20,7 +20,7 @@ impl SimulatedDevice {
     /// Creates the disk of a node in its folder.
     pub(super) fn create(node: NodeId, folder: &Path) -> Result<Disk, PlatformError> {
         let () = send_disk_request(node, DiskRequest::Create)?;
-        Disk::on(folder, Box::new(SimulatedDevice { node, root: folder.join("disk") }))
+        Disk::with_device(folder, Box::new(SimulatedDevice { node, root: folder.join("disk") }))
     }
 }
 

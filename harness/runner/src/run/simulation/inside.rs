@@ -26,8 +26,8 @@ pub async fn run(options: ResolvedRun) -> Result<Tally, RunError> {
     let progress = ProgressPrinter::new(options.is_silent(), options.spec.time_limit);
     // Every run has the same name here, so that the name changes nothing.
     let run_folder = RunFolder::existing(tracer::RUN.as_ref());
-    let recorded = run::operate(&options, &chosen, &run_folder, progress, stop).await?;
-    Ok(if recorded.is_some() { Tally::done() } else { Tally::planned(1) })
+    let recorded = run::start_and_record(&options, &chosen, &run_folder, progress, stop).await?;
+    Ok(if recorded.is_some() { Tally::single_success() } else { Tally::planned(1) })
 }
 
 fn platform_inside(options: &ResolvedRun) -> ChosenPlatform {

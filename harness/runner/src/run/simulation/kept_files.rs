@@ -50,7 +50,7 @@ pub(super) fn keep(run: &Path, out: &Path) -> anyhow::Result<()> {
     fs::create_dir(&folder)?;
     let write = || -> anyhow::Result<()> {
         for (path, hash, _) in snapshot.contents() {
-            store(path, &folder.join(hash), out)?;
+            store_by_hash(path, &folder.join(hash), out)?;
         }
         Ok(report::files::write_atomically(&folder.join(TREE), &serde_json::to_vec(&snapshot)?)?)
     };
@@ -79,7 +79,7 @@ pub fn is_content(file: &Path) -> bool {
 
 /// Copies a file to a path that ends with its hash, unless a run or a campaign above that path has the bytes. Outside
 /// of a campaign, the runs below `out` share their files.
-pub fn store(source: &Path, target: &Path, out: &Path) -> anyhow::Result<()> {
+pub fn store_by_hash(source: &Path, target: &Path, out: &Path) -> anyhow::Result<()> {
     let hash = target.file_name().unwrap_or_default();
     let store = || -> io::Result<()> {
         let mut source = File::open(source)?;
@@ -119,10 +119,11 @@ pub fn restore(run: &Path, adapter_file: Option<&Path>) -> anyhow::Result<()> {
         tree => tree?,
     };
     let mut snapshot: Snapshot = serde_json::from_slice(&tree).context(TREE)?;
-    if repetition::changes(run, adapter_file).is_empty() && !snapshot.needs_more_than_files() {
+    if repetition::changed_inputs(run, adapter_file).is_empty() && !snapshot.needs_more_than_files()
+    {
         return Ok(());
     }
-    if repetition::maker(run) == HarnessBuild::Another {
+    if repetition::harness_build_of(run) == HarnessBuild::Another {
         // This build may need a newer C library.
         let own = places::libraries();
         snapshot.leave_out(&|path| {

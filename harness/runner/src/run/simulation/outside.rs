@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use nemesis::aim::exposures;
-use nemesis::faults::{kind_of, strike};
+use nemesis::faults::{event_triggered_fault, kind_of};
 use platform::machine::OwnFolders;
 use platform::{NodeCommand, output, own_process};
 use report::checklist::{EVENTS, PROGRESS};
@@ -76,7 +76,8 @@ pub fn run(options: &ResolvedRun) -> anyhow::Result<Option<Finished>> {
             recorded.node_checks.push(Check::new(PROGRESS, Verdict::Valid, summary));
         }
         files::write_json(&folder.join(recorded_run::NODE_CHECKS), &recorded.node_checks)?;
-        let judged = runtime.block_on(run::judge(&options, &info, &mut recorded, &folder));
+        let judged =
+            runtime.block_on(run::check_recorded_data(&options, &info, &mut recorded, &folder));
         let has_failed = matches!(judged.results.exit(), Exit::Invalid | Exit::NotRecovered);
         if let Some(nearby) = nearby.filter(|_| !has_failed && !judged.results.facts.interrupted) {
             fs::remove_dir_all(&folder)?;
@@ -147,7 +148,8 @@ fn trace(options: &ResolvedRun) -> anyhow::Result<Option<EndedSimulation>> {
     let options =
         &ResolvedRun { spec: options.spec.clone().search_path(&folders), ..options.clone() };
     let notes = NOTES.map(str::to_owned).to_vec();
-    let (run_folder, mut info) = run::begin(options, "platform sealed: --world sealed", notes)?;
+    let (run_folder, mut info) =
+        run::create_run_folder(options, "platform sealed: --world sealed", notes)?;
     ProgressPrinter::new(options.is_silent(), options.spec.time_limit).header(&info);
     let folder = run_folder.path();
 
@@ -239,7 +241,7 @@ fn world_options(
 ) -> anyhow::Result<WorldOptions> {
     for image in images::loaded() {
         if let images::Source::Path(path) = image.source() {
-            images::pin(&places::inside(places, path).to_string_lossy(), image.digest());
+            images::pin(&places::simulated_path(places, path).to_string_lossy(), image.digest());
         }
     }
     Ok(WorldOptions {
@@ -253,7 +255,7 @@ fn world_options(
         seed: options.seed,
         limit: options.longest_load()
             + options.recovery_limit()
-            + options.settle().unwrap_or(options.recovery_limit())
+            + options.settle_time().unwrap_or(options.recovery_limit())
             + options.time_of_services()
             + time_for_crash_loops(options)
             + MORE_TIME,
@@ -278,7 +280,7 @@ fn setup(options: &ResolvedRun, places: Option<FixedPlaces>) -> anyhow::Result<S
         images: images::loaded().iter().map(|image| image.folder().to_owned()).collect(),
         launcher_argument: Some(platform::LAUNCHER_ARGUMENT.to_owned()),
         halt: options.spec.halt.clone(),
-        strikes: options.plan.iter().filter_map(strike).collect(),
+        strikes: options.plan.iter().filter_map(event_triggered_fault).collect(),
         holds_strikes: options.spec.episodes,
         observe: options.spec.observe.as_ref().map(Observation::read).transpose()?,
         reports_spins: true,
@@ -325,7 +327,7 @@ fn prepare_tmp(world: &WorldOptions) -> PrepareTmp {
     let mut folders = OwnFolders::new(&world.environment, tracer::RUN.into());
     Box::new(move |argv, log| {
         let command = NodeCommand { argv: argv.to_vec(), log: log.to_owned() };
-        let own = folders.tmp(&command).map_err(std::io::Error::other)?;
+        let own = folders.prepare_tmp(&command).map_err(std::io::Error::other)?;
         Ok(own.map(|own| OwnTmp { folder: own.path, shown: own.shown }))
     })
 }
@@ -364,7 +366,7 @@ fn arguments(options: &ResolvedRun, places: &FixedPlaces) -> anyhow::Result<Vec<
     arguments.extend(["--out".into(), tracer::TEMPORARY.into()]);
     if let Some(adapter) = options.spec.adapter.as_ref().filter(|adapter| adapter.exists()) {
         arguments.push("--adapter".into());
-        arguments.push(places::inside(places, &std::path::absolute(adapter)?).into());
+        arguments.push(places::simulated_path(places, &std::path::absolute(adapter)?).into());
     }
     Ok(arguments)
 }
@@ -385,7 +387,8 @@ fn environment(folders: &str, adapter_file: &Adapter) -> Vec<(OsString, OsString
         ("TMPDIR".into(), tracer::TEMPORARY.into()),
         ("LANG".into(), "C.UTF-8".into()),
     ];
-    variables.extend(command_line::embedding().map(|(name, value)| (name.into(), value.into())));
+    variables
+        .extend(command_line::embedding_env_var().map(|(name, value)| (name.into(), value.into())));
     if adapter_file.translation().is_some() {
         variables.push((
             systems::RECORDED_TRANSLATION.into(),

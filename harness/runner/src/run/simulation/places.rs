@@ -49,18 +49,18 @@ pub(super) fn libraries() -> Vec<String> {
 }
 
 /// The path in a simulation for a path of the machine, which may lead through symbolic links.
-pub(super) fn inside(places: &FixedPlaces, path: &Path) -> PathBuf {
+pub(super) fn simulated_path(places: &FixedPlaces, path: &Path) -> PathBuf {
     let resolved = || Some(path.parent()?.canonicalize().ok()?.join(path.file_name()?));
     let forms = [Some(path.to_owned()), resolved(), path.canonicalize().ok()];
     let mut forms = forms.into_iter().flatten().filter(|_| path.is_absolute());
     forms
-        .find_map(|form| Some(places.inside(&form)).filter(|inside| *inside != form))
+        .find_map(|form| Some(places.simulated_path(&form)).filter(|inside| *inside != form))
         .unwrap_or_else(|| path.to_owned())
 }
 
 /// Like `inside`, for a list of folders that are separated by colons.
 pub(super) fn folders_inside(places: &FixedPlaces, folders: &str) -> String {
-    let folders = folders.split(':').map(|folder| inside(places, folder.as_ref()));
+    let folders = folders.split(':').map(|folder| simulated_path(places, folder.as_ref()));
     folders.map(|folder| folder.display().to_string()).collect::<Vec<_>>().join(":")
 }
 
@@ -68,7 +68,7 @@ pub(super) fn folders_inside(places: &FixedPlaces, folders: &str) -> String {
 pub(super) fn move_inside(places: &FixedPlaces, options: &mut Options) {
     for name in ["adapter", "programs", "upgrade-to"] {
         if let Some(path) = options.get(name) {
-            options.set(name, inside(places, path.as_ref()).display().to_string());
+            options.set(name, simulated_path(places, path.as_ref()).display().to_string());
         }
     }
     if let Some(folders) = options.get("search-path") {

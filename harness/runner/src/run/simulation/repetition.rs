@@ -61,7 +61,7 @@ pub struct Repetition {
 }
 
 /// How the simulation of a run ended. `None` for real runs.
-pub fn ended(run: &Path) -> Option<Ended> {
+pub fn read_simulation_end(run: &Path) -> Option<Ended> {
     read(run).map(|world| world.ended)
 }
 
@@ -103,18 +103,18 @@ pub fn copy_without_hashes(run: &Path, copy: &Path) -> anyhow::Result<()> {
 
 /// Identifies the build of the harness that made a run by its bytes, because a version number stays the same over many
 /// builds.
-pub(super) fn maker(run: &Path) -> HarnessBuild {
-    let is_own =
-        ended(run).is_none_or(|ended| ended.fingerprint.includes(&own_process::own_binary()));
+pub(super) fn harness_build_of(run: &Path) -> HarnessBuild {
+    let is_own = read_simulation_end(run)
+        .is_none_or(|ended| ended.fingerprint.includes(&own_process::own_binary()));
     if is_own { HarnessBuild::This } else { HarnessBuild::Another }
 }
 
 /// Says if another build of the harness made the run.
 pub fn warn_of_maker(run: &Path) -> HarnessBuild {
-    if maker(run) == HarnessBuild::This {
+    if harness_build_of(run) == HarnessBuild::This {
         return HarnessBuild::This;
     }
-    if ended(run).is_some_and(|ended| ended.fingerprint.code.is_empty()) {
+    if read_simulation_end(run).is_some_and(|ended| ended.fingerprint.code.is_empty()) {
         output::note(
             "warning: this run comes from an export, which has no hashes of programs and \
              files, so changes to them cannot be detected",
@@ -137,19 +137,19 @@ pub fn warn_of_maker(run: &Path) -> HarnessBuild {
 
 /// The inputs of a run that have changed since, one sentence each. `adapter_file` is the path that its adapter file has
 /// now.
-pub fn changes(run: &Path, adapter_file: Option<&Path>) -> Vec<String> {
+pub fn changed_inputs(run: &Path, adapter_file: Option<&Path>) -> Vec<String> {
     let Some(WorldFile { mut ended, mut files, places: before, .. }) = read(run) else {
         return Vec::new();
     };
     if let Some(before) = before {
         let now = places::of(adapter_file);
-        let moved = |path: &Path| now.outside(&before.inside(path));
+        let moved = |path: &Path| now.outside(&before.simulated_path(path));
         ended.fingerprint.move_files(moved);
         files.move_files(moved);
     }
-    let mut changes = ended.fingerprint.changes();
+    let mut changes = ended.fingerprint.describe_changes();
     let of_files: Vec<String> =
-        files.changes().into_iter().filter(|change| !changes.contains(change)).collect();
+        files.describe_changes().into_iter().filter(|change| !changes.contains(change)).collect();
     changes.extend(of_files);
     changes
 }
@@ -168,9 +168,9 @@ pub fn restore_file_limit(run: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Warns of each of the [`changes`].
+/// Warns of each of the [`changed_inputs`].
 pub fn warn_of_changes(run: &Path, adapter_file: Option<&Path>) {
-    let mut changes = changes(run, adapter_file);
+    let mut changes = changed_inputs(run, adapter_file);
     if changes.len() > CHANGES_MAX {
         let others = changes.split_off(CHANGES_MAX - 1).len();
         changes.push(format!("{others} further files differ"));
@@ -243,7 +243,7 @@ pub fn compare(before: &Path, now: &Path) -> io::Result<Repetition> {
 fn with_paths_of_machine(sentence: &str, run: &Path) -> String {
     let places = read(run).and_then(|world| world.places).unwrap_or_default();
     let Some(project) = &places.project else { return sentence.to_owned() };
-    sentence.replace(&*places.inside(project).to_string_lossy(), &project.to_string_lossy())
+    sentence.replace(&*places.simulated_path(project).to_string_lossy(), &project.to_string_lossy())
 }
 
 fn is_of_other_user(before: &Path, now: &Path) -> bool {

@@ -28,7 +28,7 @@ const PLACES_MAX: usize = 8;
 
 /// One sentence for each fact.
 pub(super) fn sentences(outcome: &Outcome) -> Vec<String> {
-    let processors = words::counted(outcome.processors, "processor");
+    let processors = words::format_count(outcome.processors, "processor");
     let mut sentences = vec![format!("simulated; programs saw {processors}")];
     sentences.extend(limits(outcome));
     sentences
@@ -51,11 +51,11 @@ pub(super) fn may_cause(call: &str, check: &str) -> bool {
 pub(super) fn limits(outcome: &Outcome) -> Vec<String> {
     let mut calls: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     for refused in outcome.refused.iter().filter(|refused| !HARMLESS.contains(&&*refused.call)) {
-        let times = words::counted(refused.count, "time");
+        let times = words::format_count(refused.count, "time");
         calls.entry(&refused.program).or_default().push(format!("{} ({times})", refused.call));
     }
     let refusal = |(program, calls): (&str, Vec<String>)| {
-        format!("unsupported system calls of {program}: {}", words::list(&calls))
+        format!("unsupported system calls of {program}: {}", words::join_with_and(&calls))
     };
     let mut sentences: Vec<String> = calls.into_iter().map(refusal).collect();
     if !outcome.read_only.is_empty() {
@@ -64,7 +64,7 @@ pub(super) fn limits(outcome: &Outcome) -> Vec<String> {
             let others = places.split_off(PLACES_MAX - 1).len();
             places.push(format!("{others} others"));
         }
-        let places = words::list(&places);
+        let places = words::join_with_and(&places);
         sentences.push(format!(
             "read-only in the simulation, because no overlay file system could be mounted: \
              {places}"

@@ -85,7 +85,7 @@ fn behind_shim(folder: &Path, name: &str) -> Option<PathBuf> {
     let own = root.join("bin").join(manager);
     let manager = own.to_str().filter(|_| own.exists()).unwrap_or(manager);
     let command = [manager, "which", name].map(str::to_owned);
-    let program = short_command::run(&command, SHIM_TIMEOUT).ok()?.success().ok()?;
+    let program = short_command::run(&command, SHIM_TIMEOUT).ok()?.into_stdout().ok()?;
     Path::new(&program).parent().filter(|folder| folder.is_absolute()).map(Path::to_owned)
 }
 

@@ -18,11 +18,14 @@ pub(super) fn elements(list: &Value) -> &[Value] {
 }
 
 /// The result of an operation that succeeded.
-pub(super) fn result<'a>(operation: &TimedOperation<'a>) -> Option<&'a Value> {
+pub(super) fn ok_result<'a>(operation: &TimedOperation<'a>) -> Option<&'a Value> {
     operation.completion.filter(|it| it.kind == EventKind::Ok).map(|it| &it.value)
 }
 
-pub(super) fn objects<'a>(interface: Interface, operations: &[TimedOperation<'a>]) -> Objects<'a> {
+pub(super) fn accesses_by_object<'a>(
+    interface: Interface,
+    operations: &[TimedOperation<'a>],
+) -> Objects<'a> {
     let mut objects = Objects::new();
     operations.iter().for_each(|operation| add(&mut objects, interface, *operation));
     objects
@@ -30,7 +33,7 @@ pub(super) fn objects<'a>(interface: Interface, operations: &[TimedOperation<'a>
 
 fn add<'a>(objects: &mut Objects<'a>, interface: Interface, operation: TimedOperation<'a>) {
     let Event { f, key, value: argument, .. } = operation.invocation;
-    let result = result(&operation);
+    let result = ok_result(&operation);
     let access = |value: &Value| Access { operation, value: identity(interface, value) };
     let is_request = Effects::FAMILIAR.is_plain_read(f, argument);
     let read = |object: &mut ObjectHistory<'a>, value: Option<&Value>| {

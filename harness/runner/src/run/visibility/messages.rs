@@ -11,10 +11,13 @@ use report::operations::TimedOperation;
 use workloads::history::{EventKind, Value};
 use workloads::workload::Interface;
 
-use super::accesses::{elements, field, result};
+use super::accesses::{elements, field, ok_result};
 use super::{Access, ObjectHistory, ObjectName, Objects};
 
-pub(super) fn objects<'a>(interface: Interface, operations: &[TimedOperation<'a>]) -> Objects<'a> {
+pub(super) fn accesses_by_object<'a>(
+    interface: Interface,
+    operations: &[TimedOperation<'a>],
+) -> Objects<'a> {
     let mut by_object: BTreeMap<ObjectName, Vec<TimedOperation<'a>>> = BTreeMap::new();
     for operation in operations {
         let argument = &operation.invocation.value;
@@ -63,7 +66,7 @@ fn messages<'a>(
     let mut all = Vec::new();
     let mut last_sent = BTreeMap::new();
     for &operation in operations.iter().filter(|it| it.invocation.f == f) {
-        let Some(result) = result(&operation) else { continue };
+        let Some(result) = ok_result(&operation) else { continue };
         let (value, position) = parts(&operation.invocation.value, result);
         last_sent.extend(position.map(|position| (position, operation.invocation.index)));
         all.push(Message { operation, value, position, replaced: None });
@@ -104,14 +107,14 @@ impl<'a> ObjectHistory<'a> {
 fn queue<'a>(operations: &[TimedOperation<'a>]) -> ObjectHistory<'a> {
     let enqueued = messages(operations, "enqueue", |argument, _| (argument, None));
     let dequeues = operations.iter().filter(|it| it.invocation.f == "dequeue");
-    let taken = BTreeSet::from_iter(dequeues.clone().filter_map(result));
+    let taken = BTreeSet::from_iter(dequeues.clone().filter_map(ok_result));
     let mut left = Vec::from_iter(enqueued.iter().filter(|it| !taken.contains(it.value)));
     if left.len() <= dequeues.clone().filter(|it| it.outcome() == EventKind::Info).count() {
         left.clear();
     }
     let mut queue = ObjectHistory::of_messages(&enqueued);
     for dequeue in dequeues {
-        let is_empty = result(dequeue).is_some_and(Value::is_null);
+        let is_empty = ok_result(dequeue).is_some_and(Value::is_null);
         queue.add_delivery(*dequeue, &left, if is_empty { i64::MAX } else { i64::MIN });
     }
     queue
@@ -122,7 +125,7 @@ fn queue<'a>(operations: &[TimedOperation<'a>]) -> ObjectHistory<'a> {
 fn log<'a>(operations: &[TimedOperation<'a>]) -> ObjectHistory<'a> {
     let polls = operations.iter().filter(|it| it.invocation.f == "poll");
     let polled = |poll: &TimedOperation<'a>| {
-        let logs = result(poll).and_then(|steps| steps[0][1].as_map()).unwrap_or_default();
+        let logs = ok_result(poll).and_then(|steps| steps[0][1].as_map()).unwrap_or_default();
         logs.iter().flat_map(|(_, pairs)| elements(pairs)).map(|pair| (&pair[1], pair[0].as_i64()))
     };
     let offsets = BTreeMap::from_iter(polls.clone().flat_map(polled));
@@ -154,7 +157,7 @@ fn range<'a>(operations: &[TimedOperation<'a>]) -> ObjectHistory<'a> {
         if field(&watch.invocation.value, "from").as_i64().is_none_or(|from| Some(from) > first) {
             continue;
         }
-        let responses = result(watch).map(elements).unwrap_or_default();
+        let responses = ok_result(watch).map(elements).unwrap_or_default();
         let events = responses.iter().flat_map(|response| elements(field(response, "events")));
         let delivered = BTreeSet::from_iter(events.clone().map(|event| field(event, "value")));
         let left = Vec::from_iter(puts.iter().filter(|put| !delivered.contains(put.value)));

@@ -94,7 +94,7 @@ impl<'o, 'a> ReadIndex<'o, 'a> {
             || self.sources(read).all(|(source, _)| is_known(source))
     }
 
-    pub(super) fn behind(&self, read: &Access<'a>) -> Option<BehindRead<'a>> {
+    pub(super) fn as_behind_read(&self, read: &Access<'a>) -> Option<BehindRead<'a>> {
         let missed = self.missed(read);
         let write = *missed.first()?;
         let node = read.operation.node();

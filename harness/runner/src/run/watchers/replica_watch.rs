@@ -108,7 +108,7 @@ impl Compared {
         self.difference.or_else(|| {
             let mut check = at_end?;
             if check.verdict != Verdict::Invalid {
-                let comparisons = words::counted(self.equal, "comparison");
+                let comparisons = words::format_count(self.equal, "comparison");
                 check.summary += &format!("; {when} {comparisons} showed no difference");
             }
             Some(check)
@@ -132,7 +132,7 @@ impl Compared {
             match other.and_then(|other| compare(&vec![other.clone(), new.clone()])) {
                 Some(mut check) if check.verdict == Verdict::Invalid => {
                     check.summary +=
-                        &format!(" (seen at {})", words::moment(now.as_nanos() as u64));
+                        &format!(" (seen at {})", words::format_time(now.as_nanos() as u64));
                     self.difference.get_or_insert(check);
                 }
                 Some(_) => self.equal += 1,

@@ -35,7 +35,7 @@ pub struct RoleWatch {
 impl RoleWatch {
     /// Starts to record samples to `path`. Times count from `began`. With `leaders`, a simulation
     /// hears of each new leader.
-    pub(crate) fn recording(
+    pub(crate) fn start_recording(
         cluster: Arc<Cluster>,
         path: &Path,
         began: Instant,

@@ -23,8 +23,8 @@ fn convert(form: Form, key: &str, value: &Value, remarks: &mut Remarks) -> Optio
         Form::Text | Form::OneOf(_) if value == "" => Value::Null,
         Form::Text => text(value)?.into(),
         Form::OneOf(known) => text(value).filter(|word| known.contains(&word.as_str()))?.into(),
-        Form::Flag => flag(value)?.into(),
-        Form::Only(only) => flag(value).filter(|flag| *flag == only)?.into(),
+        Form::Flag => parse_bool(value)?.into(),
+        Form::Only(only) => parse_bool(value).filter(|flag| *flag == only)?.into(),
         Form::Count => u32::try_from(integer(value)?).ok()?.into(),
         Form::Limit => integer(value).filter(|limit| *limit >= -1)?.into(),
         Form::Mode => mode(value)?.into(),
@@ -35,7 +35,7 @@ fn convert(form: Form, key: &str, value: &Value, remarks: &mut Remarks) -> Optio
         Form::TextOrTexts if value.is_string() => json!([text(value)?]),
         Form::HealthTest if value.is_string() => json!(["CMD-SHELL", text(value)?]),
         Form::Texts | Form::TextOrTexts | Form::HealthTest => texts(value)?.into(),
-        Form::Pairs => pairs(value)?.into(),
+        Form::Pairs => parse_name_values(value)?.into(),
         Form::Hosts => hosts(value)?.into(),
         Form::List(inner) => {
             let all = value.as_array().filter(|all| !all.contains(&Value::Null))?.iter();
@@ -119,7 +119,7 @@ fn texts(value: &Value) -> Option<Vec<String>> {
     value.as_array()?.iter().map(text).collect()
 }
 
-pub(super) fn flag(value: &Value) -> Option<bool> {
+pub(super) fn parse_bool(value: &Value) -> Option<bool> {
     match text(value)?.to_lowercase().as_str() {
         "true" | "yes" | "y" | "on" => Some(true),
         "false" | "no" | "n" | "off" => Some(false),
@@ -147,7 +147,7 @@ fn size(text: &str) -> Option<u64> {
 }
 
 /// Reads a map or a list of `NAME=VALUE`. A name without a value has null.
-pub(super) fn pairs(value: &Value) -> Option<Map<String, Value>> {
+pub(super) fn parse_name_values(value: &Value) -> Option<Map<String, Value>> {
     let Some(map) = value.as_object() else {
         let split = |pair: String| match pair.split_once('=') {
             Some((name, value)) => (name.to_owned(), value.into()),

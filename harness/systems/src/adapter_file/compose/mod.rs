@@ -116,7 +116,7 @@ pub fn explain_compose_file(path: &Path, here: &Path) -> Result<String, String> 
         adapter.facts.storage = Storage::new(&adapter);
         let spared =
             adapter.declared_services().iter().filter_map(|service| adapter.spared_disk(service));
-        Ok(adapter.roles().into_iter().chain(spared).collect())
+        Ok(adapter.describe_roles().into_iter().chain(spared).collect())
     };
     let roles = roles().unwrap_or_else(|mistake| vec![mistake.to_string()]);
     let roles =
@@ -168,7 +168,7 @@ fn model(path: &Path) -> Result<serde_json::Value, String> {
         return parse(&config(path)?);
     }
     let model = parse(&text)?;
-    match unresolved::key(&model) {
+    match unresolved::first_unresolved_key(&model) {
         Some(key) => {
             parse(&config(path).map_err(|reason| {
                 format!("{} is not resolved: {reason}", output::one_line(&key))
@@ -193,7 +193,7 @@ fn config(path: &Path) -> Result<String, String> {
                 message.replace("\\\"", "\"")
             ));
         }
-        finished.success()
+        finished.into_stdout()
     };
     let is_installed = |reader: &&[&str]| {
         find_program(reader[0].as_ref()).is_ok() && run(reader, &["version"]).is_ok()

@@ -5,7 +5,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use super::service::ServiceTranslation;
-use super::translate::{elements, words};
+use super::translate::{elements, string_elements};
 
 const SHARED_MEMORY: &str = "/dev/shm";
 
@@ -27,10 +27,10 @@ fn given(number: &Value) -> Option<u64> {
 }
 
 impl<'b> ServiceTranslation<'_, 'b> {
-    pub(super) fn mounts(&mut self) {
+    pub(super) fn translate_mounts(&mut self) {
         let service = self.service;
         let mut mounts = Vec::from_iter(elements(&service["volumes"]).map(|own| self.mount(own)));
-        for entry in words(&service["tmpfs"]) {
+        for entry in string_elements(&service["tmpfs"]) {
             let (path, options) = entry.split_once(':').unwrap_or((entry, ""));
             mounts.push(in_memory(path, options.split_terminator(',').map(Into::into).collect()));
         }

@@ -6,12 +6,12 @@ use platform::hosts::Subnet;
 use serde_json::{Map, Value, json};
 
 use super::service::ServiceTranslation;
-use super::translate::{Project, elements, entries, replicas, words};
+use super::translate::{Project, elements, entries, replicas, string_elements};
 use crate::adapter_file::service_check::NAME_MAX;
 
 /// The service and the alias of each link.
 pub(super) fn links(service: &Value) -> impl Iterator<Item = (&str, &str)> {
-    words(&service["links"]).map(|link| link.split_once(':').unwrap_or((link, link)))
+    string_elements(&service["links"]).map(|link| link.split_once(':').unwrap_or((link, link)))
 }
 
 impl<'a> Project<'a> {
@@ -49,14 +49,14 @@ impl<'a> Project<'a> {
 }
 
 impl ServiceTranslation<'_, '_> {
-    pub(super) fn names(&mut self) {
+    pub(super) fn translate_network_names(&mut self) {
         let (service, model) = (self.service, self.project.model);
         let own = self.project.networks_of(service);
         let mut aliases = BTreeMap::from_iter(own.iter().map(|network| (*network, Vec::new())));
         let mut addresses = Vec::new();
         for (network, attachment) in entries(&service["networks"]) {
             let names = aliases.entry(self.project.first_key("networks", network)).or_default();
-            names.extend(words(&attachment["aliases"]).map(str::to_owned));
+            names.extend(string_elements(&attachment["aliases"]).map(str::to_owned));
             let domain = model["networks"][network]["name"].as_str();
             let full_name = domain.map(|domain| format!("{}.{domain}", self.name));
             names.extend(full_name.filter(|name| name.len() <= NAME_MAX));

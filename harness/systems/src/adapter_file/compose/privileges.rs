@@ -5,7 +5,7 @@ use images::Container;
 use serde_json::{Map, json};
 
 use super::service::ServiceTranslation;
-use super::translate::{entries, words};
+use super::translate::{entries, string_elements};
 
 /// The capabilities that only create devices, lift limits or allow debuggers.
 const HARMLESS_CAPABILITIES: [&str; 5] =
@@ -31,10 +31,10 @@ const HARMLESS_SETTINGS: [&str; 16] = [
 ];
 
 impl ServiceTranslation<'_, '_> {
-    pub(super) fn privileges(&mut self) {
+    pub(super) fn translate_privileges(&mut self) {
         self.capabilities();
         self.ulimits();
-        for option in words(&self.service["security_opt"]) {
+        for option in string_elements(&self.service["security_opt"]) {
             match option.split_once([':', '=']).unwrap_or((option, "")) {
                 ("no-new-privileges" | "label", _)
                 | ("seccomp" | "apparmor", "unconfined" | "builtin" | "docker-default") => self
@@ -59,8 +59,8 @@ impl ServiceTranslation<'_, '_> {
 
     fn capabilities(&mut self) {
         let plain = |name: &str| name.to_uppercase().trim_start_matches("CAP_").to_owned();
-        let [added, dropped] =
-            ["cap_add", "cap_drop"].map(|key| Vec::from_iter(words(&self.service[key]).map(plain)));
+        let [added, dropped] = ["cap_add", "cap_drop"]
+            .map(|key| Vec::from_iter(string_elements(&self.service[key]).map(plain)));
         for name in added.iter().filter(|name| Container::capabilities().all(|own| own != *name)) {
             match HARMLESS_CAPABILITIES.contains(&name.as_str()) {
                 true => self.ignore("cap_add", &format!("no container gets {name}")),

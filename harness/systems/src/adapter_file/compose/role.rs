@@ -4,7 +4,7 @@
 use serde_json::Value;
 
 use super::MAY_FINISH;
-use super::forms::{flag, says_nothing};
+use super::forms::{parse_bool, says_nothing};
 use super::service::ServiceTranslation;
 
 const LOAD: &str = "breakwater.load";
@@ -19,7 +19,7 @@ fn stem(name: &str) -> &str {
 
 impl ServiceTranslation<'_, '_> {
     /// Translates the service's role. Must be called after the health check and the restart policy are translated.
-    pub(super) fn role(&mut self) {
+    pub(super) fn translate_role(&mut self) {
         self.group();
         self.end();
         self.labels();
@@ -70,7 +70,7 @@ impl ServiceTranslation<'_, '_> {
         let mut spared = Vec::new();
         for (label, value) in places.into_iter().filter_map(Value::as_object).flatten() {
             let key = format!("labels.{label}");
-            match (label.as_str(), flag(value)) {
+            match (label.as_str(), parse_bool(value)) {
                 (MAY_FINISH, Some(false)) if self.section.contains_key("job") => {
                     self.refuse(&key, "another service waits for it to finish");
                 }

@@ -4,7 +4,7 @@ use images::HealthCheck;
 use serde_json::{Map, Value, json};
 
 use super::networks::links;
-use super::translate::{Project, elements, entries, replicas, words};
+use super::translate::{Project, elements, entries, replicas, string_elements};
 
 /// Defaults of Docker. All times are in seconds.
 const HEALTH_INTERVAL: f64 = 30.0;
@@ -31,7 +31,11 @@ fn without_nulls(object: &Value) -> Value {
 }
 
 impl<'a, 'b> ServiceTranslation<'a, 'b> {
-    pub(super) fn make(project: &'a mut Project<'b>, name: &'b str, service: &'b Value) -> Value {
+    pub(super) fn translate_service(
+        project: &'a mut Project<'b>,
+        name: &'b str,
+        service: &'b Value,
+    ) -> Value {
         let mut own = ServiceTranslation { project, name, service, section: Map::new() };
         let nodes = replicas(service);
         if service["scale"].as_u64().is_some_and(|scale| scale != nodes) {
@@ -40,14 +44,14 @@ impl<'a, 'b> ServiceTranslation<'a, 'b> {
         own.set("nodes", (nodes > 1).then_some(nodes));
         own.image();
         own.process();
-        own.names();
-        own.mounts();
+        own.translate_network_names();
+        own.translate_mounts();
         own.order();
         own.health();
         own.restart_policy();
         own.stop();
-        own.role();
-        own.privileges();
+        own.translate_role();
+        own.translate_privileges();
         own.section.into()
     }
 
@@ -157,7 +161,7 @@ impl<'a, 'b> ServiceTranslation<'a, 'b> {
         if check.is_null() {
             return;
         }
-        let test = Vec::from_iter(words(&check["test"]).map(str::to_owned));
+        let test = Vec::from_iter(string_elements(&check["test"]).map(str::to_owned));
         let command = HealthCheck::command(&test);
         if !test.is_empty() && command.is_none() {
             self.refuse("healthcheck.test", "a list begins with CMD, CMD-SHELL or NONE");

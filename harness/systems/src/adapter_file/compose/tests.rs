@@ -182,7 +182,9 @@ fn only_a_statement_of_the_file_settles_whether_a_service_may_end() {
 
 #[test]
 fn compose_reads_a_json_file_that_is_not_resolved() {
-    let key = |service: Value| super::unresolved::key(&json!({ "services": { "db": service } }));
+    let key = |service: Value| {
+        super::unresolved::first_unresolved_key(&json!({ "services": { "db": service } }))
+    };
     let unresolved = json!({
         "command": "a b", "volumes": ["a:/a"], "profiles": ["debug"], "env_file": "a",
         "user": "${USER}", "environment": ["PATH"],

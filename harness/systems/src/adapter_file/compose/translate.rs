@@ -28,7 +28,7 @@ pub(super) fn elements(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 
-pub(super) fn words(list: &Value) -> impl Iterator<Item = &str> {
+pub(super) fn string_elements(list: &Value) -> impl Iterator<Item = &str> {
     elements(list).filter_map(Value::as_str)
 }
 
@@ -49,7 +49,10 @@ pub(super) fn translate(model: &Value, here: &Path) -> Result<String, String> {
     let subnet = project.subnet();
     let mut services = Map::new();
     for (name, service) in project.services() {
-        services.insert(name.to_owned(), ServiceTranslation::make(&mut project, name, service));
+        services.insert(
+            name.to_owned(),
+            ServiceTranslation::translate_service(&mut project, name, service),
+        );
     }
     if services.is_empty() {
         project.remarks.refuse("services", "the file has none");

@@ -3,14 +3,14 @@
 
 use serde_json::Value;
 
-use super::forms::{pairs, says_nothing};
+use super::forms::{parse_name_values, says_nothing};
 use super::translate::{elements, entries};
 
 /// The keys in which a variable may be meant for a shell.
 const SCRIPTS: [&str; 3] = ["command", "entrypoint", "test"];
 
 /// The first key of the model that only Compose can resolve.
-pub(super) fn key(model: &Value) -> Option<String> {
+pub(super) fn first_unresolved_key(model: &Value) -> Option<String> {
     let of_service = |(name, service)| {
         let (key, _) = entries(service).find(|(key, value)| is_unresolved(service, key, value))?;
         Some(format!("services.{name}.{key}"))
@@ -35,7 +35,7 @@ fn is_unresolved(service: &Value, key: &str, value: &Value) -> bool {
         "post_start" if elements(value).any(|hook| hook["command"].is_string()) => true,
         _ if is_printed => false,
         "profiles" | "label_file" => !says_nothing(value),
-        "environment" if pairs(value).into_iter().flatten().any(is_passed_on) => true,
+        "environment" if parse_name_values(value).into_iter().flatten().any(is_passed_on) => true,
         _ => has_variable(key, value),
     }
 }

@@ -37,7 +37,7 @@ impl VariableHashes {
     }
 
     /// A sentence for each variable that is different in this adapter file.
-    pub fn changes(&self, adapter: &Adapter) -> Vec<String> {
+    pub fn describe_changes(&self, adapter: &Adapter) -> Vec<String> {
         let now = VariableHashes::new(adapter).map(|now| now.hashes).unwrap_or_default();
         let change = |name: &String| match (self.hashes.get(name), now.get(name)) {
             (Some(_), None) => Some(format!("{name} is missing")),

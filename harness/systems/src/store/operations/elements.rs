@@ -5,7 +5,7 @@ use record::refusal;
 use workloads::generator::Invocation;
 use workloads::history::Value;
 
-use super::registers::value;
+use super::registers::parse_value;
 use super::{CONFLICTS_MAX, Connection, key};
 use crate::outcome::Failure;
 
@@ -26,7 +26,7 @@ pub(super) async fn apply(
         }
         "read" => {
             let found = connection.scan(Keys::prefix(prefix)).await?;
-            Ok(Value::list(found.iter().map(|(_, found)| value(&found.value))))
+            Ok(Value::list(found.iter().map(|(_, found)| parse_value(&found.value))))
         }
         "dequeue" => dequeue(connection, prefix).await,
         _ => Err(Failure::unknown(invocation)),
@@ -51,7 +51,7 @@ async fn dequeue(connection: &mut Connection<'_>, prefix: String) -> Result<Valu
             let is_there = Comparison::revision(key.clone(), Relation::Equal, found.revision);
             let take = Txn::new().when(is_there).then(Step::delete(key));
             if connection.kv.txn(take).await?.held {
-                return Ok(value(&found.value));
+                return Ok(parse_value(&found.value));
             }
         }
     }

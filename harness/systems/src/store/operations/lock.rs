@@ -46,8 +46,8 @@ pub(super) async fn apply(
         }
         ("use", Some(token)) => {
             let key = format!("{name}/used");
-            let newer = Comparison::value(key.clone(), Relation::Less, digits(token + 1));
-            let show = Txn::new().when(newer).then(Step::put(key, digits(token)));
+            let newer = Comparison::value(key.clone(), Relation::Less, sortable_digits(token + 1));
+            let show = Txn::new().when(newer).then(Step::put(key, sortable_digits(token)));
             if connection.kv.txn(show).await?.held {
                 Ok(invocation.value.clone())
             } else {
@@ -89,6 +89,6 @@ pub(super) async fn acquire(
 }
 
 /// Digits that sort like the numbers.
-pub(super) fn digits(token: u64) -> String {
+pub(super) fn sortable_digits(token: u64) -> String {
     format!("{token:020}")
 }

@@ -8,7 +8,7 @@ use record::refusal;
 use workloads::generator::Invocation;
 use workloads::history::Value;
 
-use super::lock::{acquire, digits};
+use super::lock::{acquire, sortable_digits};
 use super::{Connection, key, set_value};
 use crate::outcome::Failure;
 
@@ -34,8 +34,12 @@ async fn add(connection: &mut Connection<'_>, set: String, element: &Value) -> R
     // One transaction: on the condition that no newer token was seen, store this one and do the
     // step.
     let guarded = |step| {
-        let newest = Comparison::value(fence.clone(), Relation::Less, digits(given.token + 1));
-        Txn::new().when(newest).then(Step::put(fence.clone(), digits(given.token))).then(step)
+        let newest =
+            Comparison::value(fence.clone(), Relation::Less, sortable_digits(given.token + 1));
+        Txn::new()
+            .when(newest)
+            .then(Step::put(fence.clone(), sortable_digits(given.token)))
+            .then(step)
     };
     let read = connection.kv.txn(guarded(Step::get(set.clone()))).await?;
     if !read.held {

@@ -6,7 +6,7 @@ use workloads::generator::Invocation;
 use workloads::history::Value;
 
 use super::Connection;
-use super::registers::value;
+use super::registers::parse_value;
 use crate::outcome::Failure;
 
 pub(super) async fn apply(
@@ -50,6 +50,6 @@ fn messages(found: Option<&KeyValue>) -> Vec<Value> {
     let text = found.map(|found| String::from_utf8_lossy(&found.value));
     text.iter()
         .flat_map(|text| text.split_whitespace())
-        .map(|message| value(message.as_bytes()))
+        .map(|message| parse_value(message.as_bytes()))
         .collect()
 }

@@ -74,10 +74,10 @@ impl Padding {
     /// Parses a stored value. Any other content becomes a value that no client wrote.
     fn read(self, stored: &Bytes) -> Value {
         if self == Padding::None {
-            return value(stored);
+            return parse_value(stored);
         }
         let text = stored.split(|byte| *byte == b' ').next().unwrap_or_default();
-        let value = value(text);
+        let value = parse_value(text);
         if self.stored(&value) == stored {
             value
         } else {
@@ -87,7 +87,7 @@ impl Padding {
 }
 
 /// Parses a value that was stored as JSON.
-pub(super) fn value(bytes: &[u8]) -> Value {
+pub(super) fn parse_value(bytes: &[u8]) -> Value {
     let text = String::from_utf8_lossy(bytes);
     text.parse().unwrap_or_else(|_| Value::from(&*text))
 }

@@ -5,7 +5,7 @@ use record::refusal;
 use workloads::generator::Invocation;
 use workloads::history::Value;
 
-use super::registers::value;
+use super::registers::parse_value;
 use super::{CONFLICTS_MAX, Connection, key};
 use crate::outcome::Failure;
 
@@ -26,7 +26,7 @@ pub(super) async fn read(connection: &mut Connection<'_>, key: String) -> Result
     let found = connection.get(key).await?;
     let text = found.map(|found| String::from_utf8_lossy(&found.value).into_owned());
     let elements = text.iter().flat_map(|text| text.split_whitespace());
-    Ok(Value::list(elements.map(|element| value(element.as_bytes()))))
+    Ok(Value::list(elements.map(|element| parse_value(element.as_bytes()))))
 }
 
 async fn add(

@@ -11,7 +11,7 @@ use workloads::generator::Invocation;
 use workloads::history::Value;
 
 use super::Connection;
-use super::registers::value;
+use super::registers::parse_value;
 use crate::ReadMode;
 use crate::outcome::{Failure, is_read, steps};
 
@@ -84,10 +84,10 @@ async fn scan(
 impl ValueType {
     fn read(self, found: &KeyValue) -> Value {
         match self {
-            ValueType::Value => value(&found.value),
+            ValueType::Value => parse_value(&found.value),
             ValueType::List => {
                 let text = String::from_utf8_lossy(&found.value);
-                Value::list(text.split_whitespace().map(|element| value(element.as_bytes())))
+                Value::list(text.split_whitespace().map(|element| parse_value(element.as_bytes())))
             }
         }
     }

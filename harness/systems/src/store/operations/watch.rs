@@ -8,7 +8,7 @@ use workloads::generator::revisions::NO_OLD_REVISIONS;
 use workloads::history::Value;
 
 use super::Connection;
-use super::registers::value;
+use super::registers::parse_value;
 use crate::outcome::{Failure, map};
 use crate::watching::{self, NOT_OPEN, PAGES_MAX, POLL_TIME, WATCH_TIME};
 
@@ -26,7 +26,7 @@ pub(super) async fn apply(
         Keys::prefix(stored(value.get("prefix").and_then(Value::as_str).unwrap_or_default()));
     match (invocation.f, value[0].as_str().or(value.as_str())) {
         ("put", Some(key)) => {
-            let written = connection.kv.put(stored(key), watching::stored(&value[1])).await?;
+            let written = connection.kv.put(stored(key), watching::encode_value(&value[1])).await?;
             Ok(map([("revision", Value::from(written.header.revision))]))
         }
         ("delete", Some(key)) => {
@@ -68,8 +68,9 @@ async fn scan(connection: &mut Connection<'_>, keys: Keys, size: u32) -> Result<
     {
         let page = super::at_one_revision(page)?;
         let entries = page.found.iter();
-        let entries =
-            entries.map(|(key, it)| (it.revision, watching::key(key, PREFIX), value(&it.value)));
+        let entries = entries.map(|(key, it)| {
+            (it.revision, watching::decode_key(key, PREFIX), parse_value(&it.value))
+        });
         pages.push(watching::page(page.header.revision, entries));
     }
     Ok(Value::from(pages))
@@ -115,14 +116,14 @@ fn response(changes: &Changes) -> Value {
 }
 
 fn event(change: &Change) -> Value {
-    let key = watching::key(&change.key, PREFIX);
+    let key = watching::decode_key(&change.key, PREFIX);
     let revision = Value::from(change.revision);
-    let previous = change.previous.as_ref().map_or(Value::Null, |it| value(&it.value));
+    let previous = change.previous.as_ref().map_or(Value::Null, |it| parse_value(&it.value));
     match &change.now {
         Some(now) => map([
             ("revision", revision),
             ("key", key),
-            ("value", value(&now.value)),
+            ("value", parse_value(&now.value)),
             ("prev", previous),
             ("create", Value::from(now.version == 1)),
         ]),

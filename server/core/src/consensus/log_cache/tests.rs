@@ -33,7 +33,7 @@ fn compaction_leaves_the_term_of_the_last_entry_that_it_forgot() {
     assert_eq!(cache.compact(3), None, "nothing is left to forget");
     assert_eq!(cache.compact(11), None, "entries that are not there cannot be forgotten");
     cache.append(&[entry(7, 3)]);
-    assert_eq!((cache.last(), cache.term(7)), (7, Ok(3)));
+    assert_eq!((cache.last_entry_index(), cache.term(7)), (7, Ok(3)));
 }
 
 #[test]
@@ -47,7 +47,7 @@ fn bytes_are_counted_through_every_change() {
     assert_eq!(cache.bytes_between(7, 9), 2 * one);
     assert_eq!(cache.bytes_between(0, 99), 6 * one);
     cache.reset(position(20, 4));
-    assert_eq!((cache.bytes(), cache.last(), cache.term(20)), (0, 20, Ok(4)));
+    assert_eq!((cache.bytes(), cache.last_entry_index(), cache.term(20)), (0, 20, Ok(4)));
 }
 
 #[test]
@@ -84,7 +84,7 @@ fn entries_that_are_not_in_memory_are_read_in_pages() {
     assert_eq!(cache.leave_out(8, 3 * one - 1), 3 * one);
     assert_eq!(cache.leave_out(6, u64::MAX), 3 * one, "the others are needed");
     assert_eq!((cache.bytes(), cache.memory_bytes()), (10 * one, 4 * one));
-    assert_eq!((cache.term(3), cache.after(0).len()), (Ok(2), 4));
+    assert_eq!((cache.term(3), cache.entries_after(0).len()), (Ok(2), 4));
 
     let later = || Err(raft::Error::Store(StorageError::LogTemporarilyUnavailable));
     let read = |cache: &LogCache, low| {
@@ -106,7 +106,7 @@ fn entries_that_are_not_in_memory_are_read_in_pages() {
     // Pages are dropped first.
     assert_eq!(cache.leave_out(10, 1), 2 * one);
     assert_eq!(cache.compact(8), Some(position(8, 2)));
-    assert_eq!((cache.after(0).len(), read(&cache, 9)), (2, Ok(vec![9, 10])));
+    assert_eq!((cache.entries_after(0).len(), read(&cache, 9)), (2, Ok(vec![9, 10])));
 }
 
 #[test]
@@ -135,7 +135,7 @@ fn a_backlog_is_read_one_page_at_a_time_and_never_gives_a_placeholder() {
     let seen = cache.entries(2, 4, None, GetEntriesContext::empty(false)).unwrap();
     assert_eq!(seen, [Entry { index: 2, term: 2, ..Entry::default() }, change.clone()]);
 
-    assert!(cache.defer(1..4));
+    assert!(cache.defer_to_backlog(1..4));
     assert_eq!(cache.start_reads(0), [LogIndex(1)]);
     cache.end_read(LogIndex(1), vec![entry(1, 2), entry(2, 2)]);
     assert_eq!(cache.take_backlog(), [entry(1, 2), entry(2, 2)]);
@@ -143,7 +143,7 @@ fn a_backlog_is_read_one_page_at_a_time_and_never_gives_a_placeholder() {
     assert_eq!(cache.start_reads(2), [LogIndex(3)]);
     // A new leader replaces and commits entry 4 during the read.
     cache.append(&[entry(4, 3)]);
-    assert!(cache.defer(4..5));
+    assert!(cache.defer_to_backlog(4..5));
     cache.end_read(LogIndex(3), vec![change.clone(), entry(4, 2), entry(5, 2)]);
     assert_eq!(cache.take_backlog(), [change, entry(4, 3)]);
     assert_eq!(cache.backlog_end(), None);

@@ -26,7 +26,11 @@ pub(super) struct Moves {
 }
 
 /// The sparse segments to move next; empty unless there are more than `finished_max` segments.
-pub(super) fn sparse(segments: &Segments, finished_max: usize, segment_bytes: usize) -> Vec<u64> {
+pub(super) fn segments_to_move(
+    segments: &Segments,
+    finished_max: usize,
+    segment_bytes: usize,
+) -> Vec<u64> {
     if segments.0.len() <= finished_max {
         return Vec::new();
     }
@@ -59,7 +63,8 @@ impl Moves {
                 let pieces = &mut moves.pieces;
                 item::encode_moved(buffer, *group, run.clone(), pieces, |index, buffer| {
                     let bytes = reader.read(segments, log.location(index))?;
-                    let label = Label { group: *group, previous_term: log.at(index - 1).term };
+                    let label =
+                        Label { group: *group, previous_term: log.position_at(index - 1).term };
                     Ok(label::encode(buffer, label, |buffer| buffer.extend_from_slice(bytes)))
                 })?;
                 moves.runs.push((*group, run));
@@ -80,8 +85,8 @@ impl Moves {
             let log = groups.get_mut(&group).expect("a group is never forgotten");
             for (index, piece) in run.zip(&mut pieces) {
                 let new = Location { segment, piece };
-                segments.need(new);
-                segments.release(log.relocate(index, new));
+                segments.mark_live(new);
+                segments.mark_dead(log.relocate(index, new));
             }
         }
     }

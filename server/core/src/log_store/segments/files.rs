@@ -237,7 +237,7 @@ impl Slot {
     }
 
     /// Reopens the file for reads that bypass the page cache. `None` if there is no cache.
-    pub(super) fn uncached(&self) -> Result<Option<Slot>, LogStoreError> {
+    pub(super) fn reopen_uncached(&self) -> Result<Option<Slot>, LogStoreError> {
         let file = self.file.uncached(&self.path).map_err(io_error("open", &self.path))?;
         let (name, path) = (self.name.clone(), self.path.clone());
         Ok(file.map(|file| Slot { id: self.id, seed: self.seed, name, path, file }))

@@ -87,7 +87,7 @@ impl FragmentIndex {
             let share = bytes_max / (wanted.len() * fragments.len()) as u64;
             for fragment in fragments {
                 let Some(indices) = fragment.next_page(log, *least, share) else { continue };
-                let base = fragment.log.at(indices.start - 1);
+                let base = fragment.log.position_at(indices.start - 1);
                 let mut reader = EntryReader::default();
                 let entries = indices.map(|index| reader.entry(&self.files, &fragment.log, index));
                 let entries = entries.map_while(or_warn).collect();
@@ -103,12 +103,14 @@ impl Fragment {
     /// The first entries from `least` on that the `present` log lacks.
     fn next_page(&self, present: &GroupLog, least: LogIndex, bytes_max: u64) -> Option<Range<u64>> {
         let log = &self.log;
-        let useful = least.0.max(log.base.index.0 + 1)..=log.last();
-        let first = useful.rev().take_while(|index| !present.has(log.at(*index))).last()?;
+        let useful = least.0.max(log.base.index.0 + 1)..=log.last_index();
+        let first =
+            useful.rev().take_while(|index| !present.has_entry(log.position_at(*index))).last()?;
         // A replica adopts only a page that makes its log more recent.
-        let end = present.last_position().recency();
-        let newer = (first..=log.last()).find(|index| log.at(*index).recency() > end);
-        Some(first..log.page(first, bytes_max).end.max(newer.unwrap_or(first) + 1))
+        let end = present.last_position().election_order_key();
+        let newer = (first..=log.last_index())
+            .find(|index| log.position_at(*index).election_order_key() > end);
+        Some(first..log.page_range(first, bytes_max).end.max(newer.unwrap_or(first) + 1))
     }
 }
 
@@ -152,7 +154,7 @@ impl Collector {
     /// Reads the records before the sequence number `cut`, and the damaged parts between them.
     fn read_segment(&mut self, segment: &Segment, bytes: &[u8], cut: u64) {
         let mut read_up_to = 0;
-        let records = record::intact(bytes, segment.slot.seed);
+        let records = record::intact_records(bytes, segment.slot.seed);
         for Record { header, payload, end } in records {
             if header.number != segment.number {
                 continue;
@@ -177,7 +179,7 @@ impl Collector {
 
     /// Reads the entries in a part of a file that has no intact record.
     fn read_damaged(&mut self, segment: &Segment, bytes: &[u8], part: Range<usize>) {
-        for entry in label::search(bytes, part, segment.slot.seed, segment.number) {
+        for entry in label::find_intact_entries(bytes, part, segment.slot.seed, segment.number) {
             let StoredEntry { index, piece, label: Some(label) } = entry else { continue };
             let stretch = self.stretches.entry(label.group).or_default();
             let continues = stretch.entries.last_key_value().is_some_and(|(last, entry)| {
@@ -252,7 +254,7 @@ impl Stretch {
         let mut fragments: Vec<Fragment> = Vec::new();
         for (index, FoundEntry { location, previous_term }) in self.entries {
             let index = LogIndex(index - 1);
-            match fragments.last_mut().filter(|fragment| fragment.log.last() == index.0) {
+            match fragments.last_mut().filter(|fragment| fragment.log.last_index() == index.0) {
                 Some(fragment) => fragment.log.entries.push_back(location),
                 None => {
                     let mut known = self.base.into_iter().chain([LogPosition::default()]);
@@ -277,7 +279,7 @@ impl Segment {
     ) -> Result<Option<Segment>, LogStoreError> {
         let Some(slot) = Slot::open(files, name)? else { return Ok(None) };
         slot.read_all(bytes)?;
-        let headers = record::intact(bytes, slot.seed).map(|record| record.header);
+        let headers = record::intact_records(bytes, slot.seed).map(|record| record.header);
         let trailer = Trailer::read(&slot)?.map(|trailer| (trailer.number, trailer.sequence));
         let traces = headers.map(|header| (header.number, header.sequence)).chain(trailer);
         let first = traces.min_by_key(|(number, sequence)| (u64::MAX - number, *sequence));

@@ -53,17 +53,17 @@ impl GroupLog {
     }
 
     /// Index of the last entry, or of the base.
-    pub(super) fn last(&self) -> u64 {
+    pub(super) fn last_index(&self) -> u64 {
         self.base.index.0 + self.entries.len() as u64
     }
 
     /// The position of the last entry, or the base.
     pub(super) fn last_position(&self) -> LogPosition {
-        self.at(self.last())
+        self.position_at(self.last_index())
     }
 
     /// The position of the base, or of an entry that is in the log.
-    pub(super) fn at(&self, index: u64) -> LogPosition {
+    pub(super) fn position_at(&self, index: u64) -> LogPosition {
         if index == self.base.index.0 {
             return self.base;
         }
@@ -71,15 +71,15 @@ impl GroupLog {
     }
 
     /// Is this an entry of the log, or its base?
-    pub(super) fn has(&self, entry: LogPosition) -> bool {
-        (self.base.index.0..=self.last()).contains(&entry.index.0)
-            && self.at(entry.index.0) == entry
+    pub(super) fn has_entry(&self, entry: LogPosition) -> bool {
+        (self.base.index.0..=self.last_index()).contains(&entry.index.0)
+            && self.position_at(entry.index.0) == entry
     }
 
     /// The indices from the entry `first` on that fit into `bytes_max`, at least one.
-    pub(super) fn page(&self, first: u64, bytes_max: u64) -> Range<u64> {
+    pub(super) fn page_range(&self, first: u64, bytes_max: u64) -> Range<u64> {
         let mut bytes = 0;
-        let fitting = (first..=self.last()).take_while(|index| {
+        let fitting = (first..=self.last_index()).take_while(|index| {
             bytes += u64::from(self.location(*index).piece.length);
             bytes <= bytes_max
         });
@@ -87,7 +87,7 @@ impl GroupLog {
     }
 
     pub(super) fn extent(&self) -> Extent {
-        Extent { base: self.base, last: self.last() }
+        Extent { base: self.base, last: self.last_index() }
     }
 
     /// Makes the changes of a batch, whose entries were written to these places.
@@ -98,7 +98,7 @@ impl GroupLog {
         segments: &mut Segments,
     ) {
         if let Some(base) = batch.reset {
-            self.entries.drain(..).for_each(|entry| segments.release(entry));
+            self.entries.drain(..).for_each(|entry| segments.mark_dead(entry));
             self.base = base;
         }
         if let Some(hard_state) = &batch.hard_state {
@@ -106,14 +106,14 @@ impl GroupLog {
         }
         if let Some(first) = batch.entries.first() {
             let kept = (first.index - 1 - self.base.index.0) as usize;
-            self.entries.drain(kept..).for_each(|entry| segments.release(entry));
-            self.entries.extend(locations.inspect(|entry| segments.need(*entry)));
+            self.entries.drain(kept..).for_each(|entry| segments.mark_dead(entry));
+            self.entries.extend(locations.inspect(|entry| segments.mark_live(*entry)));
         }
         if let Some(compact) = batch.compact
             && compact.index > self.base.index
         {
             let count = (compact.index.0 - self.base.index.0) as usize;
-            self.entries.drain(..count).for_each(|entry| segments.release(entry));
+            self.entries.drain(..count).for_each(|entry| segments.mark_dead(entry));
             self.base = compact;
         }
     }
@@ -165,14 +165,14 @@ impl Segments {
     }
 
     /// Counts the entry at this location as live.
-    pub(super) fn need(&mut self, entry: Location) {
+    pub(super) fn mark_live(&mut self, entry: Location) {
         let segment = self.get_mut(entry.segment);
         segment.live_entries += 1;
         segment.live_bytes += entry.piece.stored_bytes();
     }
 
     /// Counts the entry at this location as dead.
-    pub(super) fn release(&mut self, entry: Location) {
+    pub(super) fn mark_dead(&mut self, entry: Location) {
         let segment = self.get_mut(entry.segment);
         segment.live_entries -= 1;
         segment.live_bytes -= entry.piece.stored_bytes();

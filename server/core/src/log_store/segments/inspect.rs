@@ -42,7 +42,7 @@ pub struct LogPart<'a> {
 
 impl LogPart<'_> {
     /// The last entry, or the base.
-    pub fn last(&self) -> LogPosition {
+    pub fn end_position(&self) -> LogPosition {
         self.log.last_position()
     }
 
@@ -51,7 +51,9 @@ impl LogPart<'_> {
         if index == self.base.index {
             return self.knows_base.then_some(self.base);
         }
-        (self.base.index..=self.last().index).contains(&index).then(|| self.log.at(index.0))
+        (self.base.index..=self.end_position().index)
+            .contains(&index)
+            .then(|| self.log.position_at(index.0))
     }
 
     /// Reads entries of this part from disk.
@@ -117,13 +119,13 @@ impl InspectedLog {
     }
 
     /// The mark of a group whose log has to be repaired.
-    pub fn repair(&self, group: GroupId) -> Option<Repair> {
+    pub fn repair_mark(&self, group: GroupId) -> Option<Repair> {
         Repair::of(&self.groups.get(&group)?.hard_state)
     }
 
     /// Has a group lost synced entries after this position?
     pub fn has_lost_entries(&self, group: GroupId, last: LogPosition) -> bool {
-        self.repair(group)
+        self.repair_mark(group)
             .is_some_and(|mark| mark.cause == Cause::Damage && !mark.is_covered_by(last))
     }
 
@@ -134,7 +136,10 @@ impl InspectedLog {
 
     /// The last compacted entry of a group, and its last index.
     pub fn extent(&self, group: GroupId) -> (LogPosition, LogIndex) {
-        self.groups.get(&group).map(|log| (log.base, LogIndex(log.last()))).unwrap_or_default()
+        self.groups
+            .get(&group)
+            .map(|log| (log.base, LogIndex(log.last_index())))
+            .unwrap_or_default()
     }
 
     /// The entries of a group after this index, or after its base.

@@ -163,7 +163,7 @@ pub(super) fn encode_group(buffer: &mut Vec<u8>, group: GroupId, log: &GroupLog)
     let item = begin(buffer, SPAN, group);
     buffer.extend_from_slice(&log.base.index.0.to_le_bytes());
     buffer.extend_from_slice(&log.base.term.0.to_le_bytes());
-    buffer.extend_from_slice(&log.last().to_le_bytes());
+    buffer.extend_from_slice(&log.last_index().to_le_bytes());
     set_length(buffer, item);
 }
 

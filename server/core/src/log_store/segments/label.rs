@@ -44,7 +44,7 @@ pub(super) struct StoredEntry {
     pub(super) label: Option<Label>,
 }
 
-/// Adds an entry with its label; `write` appends the entry. [`sign`] completes the label.
+/// Adds an entry with its label; `write` appends the entry. [`bind_to_segment`] completes the label.
 pub(super) fn encode(
     buffer: &mut Vec<u8>,
     label: Label,
@@ -65,7 +65,7 @@ pub(super) fn encode(
 }
 
 /// Binds the labels of these entries to the file and the segment that they are written to.
-pub(super) fn sign(buffer: &mut [u8], pieces: &[Piece], seed: u32, segment: u64) {
+pub(super) fn bind_to_segment(buffer: &mut [u8], pieces: &[Piece], seed: u32, segment: u64) {
     for piece in pieces {
         let label = &mut buffer[piece.offset as usize - LABEL_BYTES..];
         set_integer(label, LABEL_CHECKSUM_AT, label_checksum(label, seed, segment));
@@ -76,11 +76,11 @@ pub(super) fn sign(buffer: &mut [u8], pieces: &[Piece], seed: u32, segment: u64)
 pub(super) fn decode(bytes: &[u8], body: Range<usize>) -> StoredEntry {
     let stored = &bytes[body.start - LENGTH_BYTES..body.end];
     let label = has_label(stored).then(|| Label {
-        group: GroupId(record::integer(stored, GROUP_AT)),
-        previous_term: Term(record::long(stored, PREVIOUS_TERM_AT)),
+        group: GroupId(record::read_u32(stored, GROUP_AT)),
+        previous_term: Term(record::read_u64(stored, PREVIOUS_TERM_AT)),
     });
     let (entry, checksum) = match label {
-        Some(_) => (&stored[LABEL_BYTES..], record::integer(stored, ENTRY_CHECKSUM_AT)),
+        Some(_) => (&stored[LABEL_BYTES..], record::read_u32(stored, ENTRY_CHECKSUM_AT)),
         None => (&stored[LENGTH_BYTES..], crc32c::crc32c(&stored[LENGTH_BYTES..])),
     };
     let [entry_type, term, index] = leading_fields(entry);
@@ -95,7 +95,7 @@ pub(super) fn decode(bytes: &[u8], body: Range<usize>) -> StoredEntry {
 }
 
 /// The intact entries of a segment in a part of its file that has no intact record.
-pub(super) fn search(
+pub(super) fn find_intact_entries(
     bytes: &[u8],
     part: Range<usize>,
     seed: u32,
@@ -118,11 +118,11 @@ pub(super) fn search(
 }
 
 fn verified(bytes: &[u8], start: usize, seed: u32, segment: u64) -> Option<StoredEntry> {
-    let end = start + LENGTH_BYTES + record::integer(bytes, start) as usize;
+    let end = start + LENGTH_BYTES + record::read_u32(bytes, start) as usize;
     let stored = bytes.get(start..end)?;
     let is_intact = has_label(stored)
-        && record::integer(stored, LABEL_CHECKSUM_AT) == label_checksum(stored, seed, segment)
-        && record::integer(stored, ENTRY_CHECKSUM_AT) == crc32c::crc32c(&stored[LABEL_BYTES..]);
+        && record::read_u32(stored, LABEL_CHECKSUM_AT) == label_checksum(stored, seed, segment)
+        && record::read_u32(stored, ENTRY_CHECKSUM_AT) == crc32c::crc32c(&stored[LABEL_BYTES..]);
     is_intact.then(|| decode(bytes, start + LENGTH_BYTES..end))
 }
 

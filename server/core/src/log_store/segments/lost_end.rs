@@ -66,7 +66,7 @@ impl LostEnd {
 
     /// Raises `reached` to this position if that is more recent. Returns whether it did.
     fn reach(&mut self, position: LogPosition) -> bool {
-        let is_new = position.recency() > self.reached.recency();
+        let is_new = position.election_order_key() > self.reached.election_order_key();
         if is_new {
             self.reached = position;
         }

@@ -67,7 +67,7 @@ impl PromiseFile {
     /// Is the second record readable?
     pub(super) fn is_intact(&self) -> Result<bool, LogStoreError> {
         let mut bytes = Vec::new();
-        self.0.uncached().ok().flatten().as_ref().unwrap_or(&self.0).read_all(&mut bytes)?;
+        self.0.reopen_uncached().ok().flatten().as_ref().unwrap_or(&self.0).read_all(&mut bytes)?;
         Ok(record::decode(&bytes, PAGE_BYTES, self.0.seed).is_some())
     }
 

@@ -93,11 +93,11 @@ pub(super) fn load(
     let base = log.extent().end_base(applied, applied_bytes_max, bytes);
     let last_unloaded = log.extent().end_base(LogIndex(u64::MAX), loaded_bytes_max, bytes);
     let mut reader = EntryReader::default();
-    let entries = (base + 1..=log.last()).map(|index| {
+    let entries = (base + 1..=log.last_index()).map(|index| {
         if index > last_unloaded || log.location(index).piece.changes_configuration {
             return reader.entry(segments, log, index);
         }
-        let LogPosition { term, .. } = log.at(index);
+        let LogPosition { term, .. } = log.position_at(index);
         Ok(Entry { index, term: term.0, ..Entry::default() })
     });
     let unloaded = (base + 1..=last_unloaded).map(|index| log.location(index).piece.length);
@@ -105,7 +105,7 @@ pub(super) fn load(
         log: RecoveredLog {
             configuration: log.configuration.clone(),
             hard_state: log.hard_state.clone(),
-            base: log.at(base),
+            base: log.position_at(base),
             entries: entries.collect::<Result<_, _>>()?,
         },
         unloaded_sizes: unloaded.collect(),

@@ -79,7 +79,7 @@ pub(super) fn finish(buffer: &mut Vec<u8>, start: usize, header: Header, seed: u
 
 /// The size of the record whose header these bytes begin with, if they look like one.
 pub(super) fn announced_size(bytes: &[u8]) -> Option<usize> {
-    let length = (bytes.get(..4)? == MAGIC).then(|| integer(bytes, 8))?;
+    let length = (bytes.get(..4)? == MAGIC).then(|| read_u32(bytes, 8))?;
     Some(HEADER_BYTES + length as usize)
 }
 
@@ -87,10 +87,10 @@ pub(super) fn announced_size(bytes: &[u8]) -> Option<usize> {
 pub(super) fn decode(bytes: &[u8], start: usize, seed: u32) -> Option<Record> {
     let size = announced_size(bytes.get(start..start + HEADER_BYTES)?)?;
     let record = bytes.get(start..start + size)?;
-    if crc32c::crc32c_append(seed, &record[8..]) != integer(record, 4) {
+    if crc32c::crc32c_append(seed, &record[8..]) != read_u32(record, 4) {
         return None;
     }
-    let kind = match integer(record, 12) {
+    let kind = match read_u32(record, 12) {
         0 => Kind::Head,
         1 => Kind::Changes,
         2 => Kind::End,
@@ -98,9 +98,9 @@ pub(super) fn decode(bytes: &[u8], start: usize, seed: u32) -> Option<Record> {
     };
     let header = Header {
         kind,
-        number: long(record, 16),
-        sequence: long(record, 24),
-        durable: long(record, 32),
+        number: read_u64(record, 16),
+        sequence: read_u64(record, 24),
+        durable: read_u64(record, 32),
     };
     if header.number.max(header.sequence).max(header.durable) > NUMBER_MAX {
         return None;
@@ -110,7 +110,7 @@ pub(super) fn decode(bytes: &[u8], start: usize, seed: u32) -> Option<Record> {
 }
 
 /// The next record of any segment at or after this offset, stale ones included.
-pub(super) fn search(bytes: &[u8], start: usize, seed: u32) -> Option<Record> {
+pub(super) fn find_next_record(bytes: &[u8], start: usize, seed: u32) -> Option<Record> {
     let mut offset = start.next_multiple_of(ALIGNMENT);
     while offset + HEADER_BYTES <= bytes.len() {
         if bytes[offset..offset + 4] == MAGIC
@@ -124,17 +124,17 @@ pub(super) fn search(bytes: &[u8], start: usize, seed: u32) -> Option<Record> {
 }
 
 /// All records of a file but trailers, stale ones included.
-pub(super) fn intact(bytes: &[u8], seed: u32) -> impl Iterator<Item = Record> {
-    let next = move |record: &Record| search(bytes, record.end, seed);
-    let records = std::iter::successors(search(bytes, 0, seed), next);
+pub(super) fn intact_records(bytes: &[u8], seed: u32) -> impl Iterator<Item = Record> {
+    let next = move |record: &Record| find_next_record(bytes, record.end, seed);
+    let records = std::iter::successors(find_next_record(bytes, 0, seed), next);
     records.filter(|record| record.header.kind != Kind::End)
 }
 
-pub(super) fn integer(bytes: &[u8], offset: usize) -> u32 {
+pub(super) fn read_u32(bytes: &[u8], offset: usize) -> u32 {
     u32::from_le_bytes(bytes[offset..offset + 4].try_into().expect("four bytes"))
 }
 
-pub(super) fn long(bytes: &[u8], offset: usize) -> u64 {
+pub(super) fn read_u64(bytes: &[u8], offset: usize) -> u64 {
     u64::from_le_bytes(bytes[offset..offset + 8].try_into().expect("eight bytes"))
 }
 
@@ -198,8 +198,8 @@ mod tests {
     fn a_record_behind_rubbish_is_found() {
         let mut bytes = vec![0x5a; 24];
         bytes.extend(record(b""));
-        let record = search(&bytes, 3, 77).unwrap();
+        let record = find_next_record(&bytes, 3, 77).unwrap();
         assert_eq!((record.payload.start, record.end), (24 + HEADER_BYTES, bytes.len()));
-        assert_eq!(search(&bytes, 25, 77), None);
+        assert_eq!(find_next_record(&bytes, 25, 77), None);
     }
 }

@@ -304,7 +304,7 @@ impl Evidence {
     /// Reads all former records after this position.
     fn search(&mut self, slot: &Slot, bytes: &[u8], start: usize) {
         let mut start = start;
-        while let Some(record) = record::search(bytes, start, slot.seed) {
+        while let Some(record) = record::find_next_record(bytes, start, slot.seed) {
             self.note(slot, &record.header);
             start = record.end;
         }

@@ -98,7 +98,7 @@ impl Replay {
                 let directory = directory.to_owned();
                 return Err(LogStoreError::Missing { group, index, directory });
             }
-            log.entries.values().for_each(|entry| segments.need(*entry));
+            log.entries.values().for_each(|entry| segments.mark_live(*entry));
             let ReplayedLog { configuration, hard_state, base, entries, last: _ } = log;
             let entries = entries.into_values().collect();
             groups.insert(group, GroupLog { configuration, hard_state, base, entries });

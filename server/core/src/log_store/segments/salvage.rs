@@ -66,7 +66,8 @@ fn keep_and_mark(
     let (journal, damage) = examine(files, promised)?;
     let is_repaired = |promised: &&PromiseRecord| {
         let mut hard_states = promised.groups.values().map(|(_, hard_state)| hard_state);
-        on_damage != OnDamage::Refuse && hard_states.all(|hard_state| on_damage.repairs(hard_state))
+        on_damage != OnDamage::Refuse
+            && hard_states.all(|hard_state| on_damage.should_repair(hard_state))
     };
     let Some(promised) = promised.filter(|promised| damage.is_none() || is_repaired(promised))
     else {
@@ -157,7 +158,7 @@ fn is_foreign(journal: &Recovered, promised: &PromiseRecord) -> bool {
         && seed(&promised.segment).is_none()
         && !journal.absent.contains(&promised.segment);
     let claims_to_be_whole =
-        |log: &GroupLog| log.last() > 0 && Repair::of(&log.hard_state).is_none();
+        |log: &GroupLog| log.last_index() > 0 && Repair::of(&log.hard_state).is_none();
     has_other_file || (is_unrelated && journal.groups.values().any(claims_to_be_whole))
 }
 
@@ -201,7 +202,7 @@ fn copy_aside(
     for slot in newest.into_iter().chain(&journal.free) {
         slot.read_all(&mut bytes)?;
         let has_damage = cause == Cause::Damage && slot.path == journal.end.0;
-        let has_later_record = record::intact(&bytes, slot.seed).any(|record| {
+        let has_later_record = record::intact_records(&bytes, slot.seed).any(|record| {
             record.header.number >= journal.newest && record.header.sequence > journal.sequence
         });
         if (has_damage || has_later_record) && !is_aside(files, &slot.name, &bytes)? {
@@ -232,7 +233,7 @@ fn mark(journal: &mut Recovered, promised: &PromiseRecord, ends: &Ends, cause: C
     let groups: &mut BTreeMap<GroupId, GroupLog> = &mut journal.groups;
     // Such a group was removed, or its creation was never completed.
     for (_, log) in groups.iter_mut().filter(|(group, _)| !promised.groups.contains_key(group)) {
-        std::mem::take(log).entries.into_iter().for_each(|entry| journal.segments.release(entry));
+        std::mem::take(log).entries.into_iter().for_each(|entry| journal.segments.mark_dead(entry));
     }
     for (group, (configuration, kept)) in &promised.groups {
         let log = groups.entry(*group).or_default();
@@ -255,7 +256,7 @@ fn mark(journal: &mut Recovered, promised: &PromiseRecord, ends: &Ends, cause: C
         // An earlier loss that the log has made up for is no reason to call this one damage.
         let earlier = [earlier, Repair::of(&log.hard_state)].into_iter().flatten();
         let open = earlier.filter(|mark| new.is_none() || !mark.is_covered_by(last));
-        let repair = open.chain(new).reduce(|one, other| one.including(Some(other)));
+        let repair = open.chain(new).reduce(|one, other| one.merged_with(Some(other)));
         if let Some(repair) = repair.filter(|_| term.0 > 0) {
             repair.mark(&mut log.hard_state);
         }

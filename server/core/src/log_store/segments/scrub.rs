@@ -72,7 +72,7 @@ fn verify(
     offset: u64,
     bytes_max: u64,
 ) -> Result<Verified, LogStoreError> {
-    let uncached = slot.uncached()?;
+    let uncached = slot.reopen_uncached()?;
     let slot = uncached.as_ref().unwrap_or(slot);
     let mut header = [0; HEADER_BYTES];
     slot.read(&mut header, offset)?;

@@ -75,7 +75,7 @@ impl SimulatedDisk {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn set(&self, faults: Faults) {
+    pub(super) fn set_faults(&self, faults: Faults) {
         self.lock().faults = faults;
     }
 
@@ -97,11 +97,11 @@ impl SimulatedDisk {
     }
 
     /// The names of the segment files.
-    pub(super) fn names(&self) -> Vec<String> {
+    pub(super) fn segment_names(&self) -> Vec<String> {
         self.names_ending(".segment")
     }
 
-    pub(super) fn markers(&self) -> Vec<String> {
+    pub(super) fn marker_names(&self) -> Vec<String> {
         self.names_ending(".newest")
     }
 

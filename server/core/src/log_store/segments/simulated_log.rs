@@ -73,12 +73,12 @@ impl SimulatedLog {
     pub fn record_of(&self, group: GroupId, index: LogIndex) -> Option<EntryRecord> {
         let journal = recovery::recover(&self.journal).ok()?;
         let log = journal.groups.get(&group)?;
-        let indices = log.base.index.0 + 1..=log.last();
+        let indices = log.base.index.0 + 1..=log.last_index();
         let location = indices.contains(&index.0).then(|| log.location(index.0))?;
         let slot = &journal.segments.get(location.segment).slot;
         let offset = location.piece.offset as usize;
         let bytes = self.journal.bytes(&slot.name);
-        let mut records = record::intact(&bytes, slot.seed);
+        let mut records = record::intact_records(&bytes, slot.seed);
         let payload = records.find(|record| record.payload.contains(&offset))?.payload;
         let entries = indices.filter(|other| {
             let other = log.location(*other);
@@ -92,7 +92,7 @@ impl SimulatedLog {
     }
 
     /// Flips a bit of a record.
-    pub fn flip(&self, record: &EntryRecord) {
+    pub fn flip_bit(&self, record: &EntryRecord) {
         self.journal.damage(&record.file, |bytes| bytes[record.offset] ^= 1);
     }
 
@@ -103,10 +103,13 @@ impl SimulatedLog {
 
     /// Opens the store, as the process of a node with peers does when it starts.
     pub fn open(&self) -> Result<SegmentLogStore, LogStoreError> {
-        self.open_to(OnDamage::Repair)
+        self.open_with_policy(OnDamage::Repair)
     }
 
-    pub(super) fn open_to(&self, on_damage: OnDamage) -> Result<SegmentLogStore, LogStoreError> {
+    pub(super) fn open_with_policy(
+        &self,
+        on_damage: OnDamage,
+    ) -> Result<SegmentLogStore, LogStoreError> {
         let journal = Arc::new(self.journal.clone());
         SegmentLogStore::open_guarded(journal, &self.outside, SMALL, on_damage, false)
     }
@@ -120,8 +123,8 @@ impl SimulatedLog {
 
     /// Loses power while the open store syncs this batch, when only the trailer is on the disk. If
     /// the write prepares a spare file, that is interrupted instead and the batch is kept.
-    pub fn tear(&self, mut store: SegmentLogStore, batch: LogBatch) {
-        self.journal.set(Faults { sync_error: true, ..Faults::default() });
+    pub fn tear_write(&self, mut store: SegmentLogStore, batch: LogBatch) {
+        self.journal.set_faults(Faults { sync_error: true, ..Faults::default() });
         // The error stands for the power loss.
         let _ = store.write(&[batch], true);
         drop(store);
@@ -132,7 +135,7 @@ impl SimulatedLog {
     pub fn damage(&self, damage: LogDamage, rng: &mut ChaCha8Rng) -> Result<(), LogStoreError> {
         let (newest, records) = self.last_records()?;
         let last = records[records.len() - 1].clone();
-        let any = self.journal.names().choose(rng).cloned().unwrap_or_default();
+        let any = self.journal.segment_names().choose(rng).cloned().unwrap_or_default();
         let anywhere = rng.random_range(0..SMALL.segment_bytes);
         let remove = |disk: &SimulatedDisk, name: &str| {
             disk.remove(name).and_then(|()| disk.sync_directory()).expect("the file is in memory");
@@ -149,7 +152,8 @@ impl SimulatedLog {
             LogDamage::Cut => self.journal.damage(&any, |bytes| bytes.truncate(anywhere)),
             LogDamage::RemoveFile => remove(&self.journal, &any),
             LogDamage::RemoveDirectory => {
-                let names = self.journal.names().into_iter().chain(self.journal.markers());
+                let names =
+                    self.journal.segment_names().into_iter().chain(self.journal.marker_names());
                 names.for_each(|name| remove(&self.journal, &name));
                 self.discard_set_aside();
             }
@@ -160,7 +164,8 @@ impl SimulatedLog {
 
     /// The file of the newest segment, and the places of its records.
     fn last_records(&self) -> Result<(String, Vec<Range<usize>>), LogStoreError> {
-        let markers = self.journal.markers().into_iter().filter_map(|name| Marker::parse(&name));
+        let markers =
+            self.journal.marker_names().into_iter().filter_map(|name| Marker::parse(&name));
         let marker = markers.max_by_key(|marker| marker.number).expect("the store was opened");
         let seed = Slot::open(&self.journal, &marker.file)?.map_or(0, |slot| slot.seed);
         let bytes = self.journal.bytes(&marker.file);

@@ -223,7 +223,7 @@ impl SegmentLogStore {
         }
         let header = self.header(Kind::Changes, self.newest, self.sequence + 1);
         let segment = self.segments.get_mut(self.newest);
-        label::sign(&mut self.buffer, &self.pieces, segment.slot.seed, self.newest);
+        label::bind_to_segment(&mut self.buffer, &self.pieces, segment.slot.seed, self.newest);
         record::finish(&mut self.buffer, 0, header, segment.slot.seed);
         segment.slot.write(&self.buffer, self.place as u64)?;
         self.sequence += 1;
@@ -261,7 +261,8 @@ impl SegmentLogStore {
         let mut last = self.sequence + 1;
         record::finish(&mut buffer, head, self.header(Kind::Head, number, last), slot.seed);
 
-        let sparse = compaction::sparse(&self.segments, sparse_max, self.options.segment_bytes);
+        let sparse =
+            compaction::segments_to_move(&self.segments, sparse_max, self.options.segment_bytes);
         let head_end = buffer.len();
         let moved = record::begin(&mut buffer);
         let moves = Moves::encode(&mut buffer, &sparse, &self.groups, &self.segments)?;
@@ -269,7 +270,7 @@ impl SegmentLogStore {
             buffer.truncate(head_end);
         } else {
             last += 1;
-            label::sign(&mut buffer, &moves.pieces, slot.seed, number);
+            label::bind_to_segment(&mut buffer, &moves.pieces, slot.seed, number);
             record::finish(&mut buffer, moved, self.header(Kind::Changes, number, last), slot.seed);
         }
 
@@ -359,13 +360,13 @@ impl SegmentLogStore {
                 return base.term;
             }
         }
-        self.groups.get(&batch.group).map_or(Term(0), |log| log.at(index).term)
+        self.groups.get(&batch.group).map_or(Term(0), |log| log.position_at(index).term)
     }
 
     /// Rewrites the trailer and the `promises` file if either is damaged. Returns whether it did.
     fn mend_trailer_and_promises(&mut self) -> Result<bool, LogStoreError> {
         let slot = &self.segments.get(self.newest).slot;
-        let uncached = slot.uncached().ok().flatten();
+        let uncached = slot.reopen_uncached().ok().flatten();
         let has_bad_trailer = self.durable == self.sequence
             && !matches!(Trailer::read(uncached.as_ref().unwrap_or(slot)), Ok(Some(_)));
         let has_bad_promises =
@@ -406,7 +407,7 @@ impl LogStore for SegmentLogStore {
         self.lost_ends.remove(&group);
         let removed = self.groups.insert(group, GroupLog::default());
         for entry in removed.into_iter().flat_map(|log| log.entries) {
-            self.segments.release(entry);
+            self.segments.mark_dead(entry);
         }
         self.conclude(true)
     }
@@ -442,10 +443,10 @@ impl LogStore for SegmentLogStore {
         bytes_max: u64,
     ) -> Result<Vec<eraftpb::Entry>, LogStoreError> {
         let Some(log) = self.groups.get(&group) else { return Ok(Vec::new()) };
-        if first <= log.base.index || first.0 > log.last() {
+        if first <= log.base.index || first.0 > log.last_index() {
             return Ok(Vec::new());
         }
-        reader::read_entries(&self.segments, log, log.page(first.0, bytes_max))
+        reader::read_entries(&self.segments, log, log.page_range(first.0, bytes_max))
     }
 
     fn fragments(&mut self, wanted: BTreeMap<GroupId, LogIndex>) -> Fragments {

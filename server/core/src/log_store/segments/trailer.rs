@@ -104,9 +104,9 @@ impl Sector {
         let found =
             record::decode(bytes, 0, seed).filter(|found| found.header.kind == Kind::End)?;
         let end = |bytes: &[u8]| {
-            let index = LogIndex(record::long(bytes, 4));
-            let term = Term(record::long(bytes, 12));
-            (GroupId(record::integer(bytes, 0)), LogPosition { index, term })
+            let index = LogIndex(record::read_u64(bytes, 4));
+            let term = Term(record::read_u64(bytes, 12));
+            (GroupId(record::read_u32(bytes, 0)), LogPosition { index, term })
         };
         let ends = bytes[found.payload].chunks_exact(END_BYTES).map(end).collect();
         Some(Sector { header: found.header, ends })

@@ -151,7 +151,7 @@ impl Cluster {
             &BTreeMap::new(),
         );
         let state = AppliedState {
-            position: machine.applied(),
+            position: machine.last_applied(),
             configuration: disk.state.configuration().cloned().unwrap_or(first),
             installed: disk.installed,
             leases: machine.living_leases().expect("memory"),
@@ -432,7 +432,7 @@ impl Cluster {
     #[track_caller]
     pub(super) fn assert_equal(&mut self, ids: &[u64]) {
         let applied: BTreeSet<LogIndex> =
-            ids.iter().map(|id| self.node(*id).machine.applied().index).collect();
+            ids.iter().map(|id| self.node(*id).machine.last_applied().index).collect();
         assert_eq!(applied.len(), 1, "they have applied different entries");
         for id in ids {
             assert_eq!(self.node(*id).machine.store(), self.node(ids[0]).machine.store());

@@ -258,7 +258,7 @@ fn a_node_with_a_new_disk_gets_no_snapshot_in_which_it_was_a_voter() {
     let mut cluster = Cluster::led(1);
     cluster.join(2);
     cluster.change_wholly(1, add(2, true));
-    cluster.until("the learner has the state", |it| it.node(2).machine.applied().index.0 > 0);
+    cluster.until("the learner has the state", |it| it.node(2).machine.last_applied().index.0 > 0);
     let (_, taken) = cluster.ask(2, |request| Input::TakeSnapshot { request });
     assert!(matches!(taken, Some(Reply::SnapshotTaken { .. })), "{taken:?}");
     cluster.tick(ELECTION_TICKS);

@@ -97,7 +97,7 @@ fn a_follower_behind_the_compacted_log_gets_the_state_as_it_is() {
     assert_eq!(cluster.get(3, "key"), None);
     cluster.isolated.clear();
     cluster.until("node 3 has caught up", |it| {
-        it.node(3).machine.applied() == it.node(1).machine.applied()
+        it.node(3).machine.last_applied() == it.node(1).machine.last_applied()
     });
     assert!(cluster.node(3).disk.installed.is_some(), "entries alone cannot have done it");
     cluster.put(1, "later", "value");
@@ -118,7 +118,7 @@ fn nothing_is_persisted_while_a_snapshot_is_being_installed() {
     assert_eq!(cluster.leader(), Some(1), "it does not campaign meanwhile");
     cluster.install();
     cluster.until("node 3 has caught up", |it| {
-        it.node(3).machine.applied() == it.node(1).machine.applied()
+        it.node(3).machine.last_applied() == it.node(1).machine.last_applied()
     });
     cluster.assert_equal(&[1, 2, 3]);
 }
@@ -133,7 +133,7 @@ fn one_snapshot_is_enough_however_much_is_written_until_it_is_installed() {
     (0..4).for_each(|_| write_much(&mut cluster));
     cluster.install();
     cluster.until("node 3 has caught up", |it| {
-        it.node(3).machine.applied() == it.node(1).machine.applied()
+        it.node(3).machine.last_applied() == it.node(1).machine.last_applied()
     });
     assert_eq!(snapshots_to(&cluster, 3), 1);
     cluster.tick(3);
@@ -156,7 +156,7 @@ fn the_late_failure_of_an_earlier_snapshot_costs_no_second_one() {
     (0..4).for_each(|_| write_much(&mut cluster));
     cluster.install();
     cluster.until("node 3 has caught up", |it| {
-        it.node(3).machine.applied() == it.node(1).machine.applied()
+        it.node(3).machine.last_applied() == it.node(1).machine.last_applied()
     });
     assert_eq!(snapshots_to(&cluster, 3), 1);
 }
@@ -171,7 +171,7 @@ fn entries_that_are_not_in_memory_reach_a_follower_too() {
     assert!(replica.log_memory_bytes() < replica.log_bytes() / 10, "{:?}", replica.status());
     cluster.isolated.clear();
     cluster.until("node 3 has caught up", |it| {
-        it.node(3).machine.applied() == it.node(1).machine.applied()
+        it.node(3).machine.last_applied() == it.node(1).machine.last_applied()
     });
     cluster.assert_equal(&[1, 2, 3]);
     assert_eq!(snapshots_to(&cluster, 3), 0);
@@ -193,7 +193,7 @@ fn a_follower_that_does_not_catch_up_holds_on_to_a_limited_part_of_the_log() {
     assert!(log_bytes <= 30_000, "{log_bytes}");
     cluster.install();
     cluster.until("node 3 has caught up", |it| {
-        it.node(3).machine.applied() == it.node(1).machine.applied()
+        it.node(3).machine.last_applied() == it.node(1).machine.last_applied()
     });
     assert_eq!(snapshots_to(&cluster, 3), 2);
 }
@@ -209,7 +209,7 @@ fn a_crash_before_the_switch_leaves_the_old_state_and_the_old_log() {
     cluster.installs_wait = false;
     cluster.start(3).expect("old state and old log fit together");
     cluster.until("node 3 has caught up", |it| {
-        it.node(3).machine.applied() == it.node(1).machine.applied()
+        it.node(3).machine.last_applied() == it.node(1).machine.last_applied()
     });
     cluster.assert_equal(&[1, 2, 3]);
 }
@@ -225,7 +225,7 @@ fn a_crash_between_the_switch_and_the_reset_of_the_log_is_repaired() {
     cluster.start(3).expect("the log is reset");
     assert_eq!(cluster.node(3).replica.status().first_index.0, installed.index.0 + 1);
     cluster.until("node 3 has caught up", |it| {
-        it.node(3).machine.applied() == it.node(1).machine.applied()
+        it.node(3).machine.last_applied() == it.node(1).machine.last_applied()
     });
     let base = cluster.node(3).disk.log.base;
     assert!(base >= installed, "the log store was told: {base:?}");
@@ -270,7 +270,7 @@ fn a_wiped_voter_gets_nothing_and_does_not_vote() {
     cluster.stop(3);
     cluster.join(3);
     cluster.tick(50);
-    assert_eq!(cluster.node(3).machine.applied().index.0, 0);
+    assert_eq!(cluster.node(3).machine.last_applied().index.0, 0);
     // Node 2 alone is no majority, whatever node 3 forgot.
     cluster.isolated.insert(1);
     cluster.tick(100);
@@ -294,7 +294,7 @@ fn a_wiped_learner_gets_a_snapshot_from_a_leader_that_knew_it() {
     cluster.stop(4);
     cluster.join(4);
     cluster.until("node 4 has caught up", |it| {
-        it.node(4).machine.applied() == it.node(1).machine.applied()
+        it.node(4).machine.last_applied() == it.node(1).machine.last_applied()
     });
     cluster.assert_equal(&[1, 2, 3, 4]);
 }

@@ -55,7 +55,7 @@ fn it_leads_from_the_first_moment_and_needs_no_ticks() {
 fn an_entry_is_committed_when_it_is_durable() {
     let mut cluster = alone(CompactionConfig::NEVER);
     cluster.put(1, "k", "v");
-    let last = cluster.node(1).replica.committed();
+    let last = cluster.node(1).replica.commit_index();
     let replica = replica(&mut cluster);
     replica.step(Input::Write { request: RequestId(91), command: put(1) });
     let Effects { persist, committed, .. } = replica.take_effects();

@@ -76,7 +76,7 @@ fn a_follower_with_a_stuck_state_is_unfit_and_does_not_campaign() {
     let wait = StorageWait { current: 100, recent: 100 };
     cluster.nodes.get_mut(&2).unwrap().replica.watch_storage(wait);
     cluster.tick(ELECTION_TICKS);
-    assert_eq!(cluster.node(1).replica.repairs().unfit, [NodeId(2)].into());
+    assert_eq!(cluster.node(1).replica.repair_status().unfit, [NodeId(2)].into());
     cluster.isolated.insert(2);
     cluster.tick(5 * ELECTION_TICKS);
     assert_eq!(cluster.node(2).replica.role(), Role::Follower);

@@ -9,7 +9,7 @@ use crate::removal;
 use crate::snapshot::SnapshotError;
 use crate::snapshot::error::io;
 use crate::snapshot::file_snapshot::FILES;
-use crate::snapshot::files::{Files, names};
+use crate::snapshot::files::{Files, list_names};
 use crate::snapshot::sealed::{Kind, seal};
 
 impl GroupDirectory {
@@ -20,7 +20,7 @@ impl GroupDirectory {
     }
 
     /// The directories of all states and snapshots, whatever CURRENT and META say.
-    pub fn copies(path: &Path) -> Result<Vec<PathBuf>, SnapshotError> {
+    pub fn state_and_snapshot_paths(path: &Path) -> Result<Vec<PathBuf>, SnapshotError> {
         let entries = |directory: &Path| match fs::read_dir(directory) {
             Ok(entries) => entries.map(|entry| Ok(entry?.path())).collect(),
             Err(_) if !directory.is_dir() => Ok(Vec::new()),
@@ -54,7 +54,7 @@ impl GroupDirectory {
         };
         let state = to.join(current.directory.to_string());
         files.create_directory(&state)?;
-        for name in names(copy)? {
+        for name in list_names(copy)? {
             let old = copy.join(&name);
             let new = state.join(&name);
             let placed = match use_of(&name) {

@@ -9,7 +9,7 @@ use crate::log_store::LogPosition;
 use crate::removal;
 use crate::snapshot::error::io;
 use crate::snapshot::file_snapshot::{FILES, META, directory_position};
-use crate::snapshot::files::{Files, measure, names};
+use crate::snapshot::files::{Files, list_names, size_and_checksum};
 use crate::snapshot::retained::Retained;
 use crate::snapshot::sealed::{Kind, seal, unseal};
 use crate::snapshot::staging::FileStaging;
@@ -24,11 +24,11 @@ impl GroupDirectory {
         let file = path.join(CURRENT);
         let bytes = fs::read(&file).map_err(io("read", &file))?;
         let current = unseal(Kind::Current, &file, &bytes)?;
-        Ok(GroupDirectory { current, ..GroupDirectory::unread(path, options) })
+        Ok(GroupDirectory { current, ..GroupDirectory::without_snapshots(path, options) })
     }
 
     /// A directory without snapshots, for a state that is opened read-only from another place.
-    pub fn unread(path: &Path, options: DirectoryOptions) -> GroupDirectory {
+    pub fn without_snapshots(path: &Path, options: DirectoryOptions) -> GroupDirectory {
         let files = Files::default();
         let staging = FileStaging {
             directory: path.join(INCOMING),
@@ -45,7 +45,7 @@ impl GroupDirectory {
     /// checksums that are known, which they are after a snapshot was sent to a peer.
     pub fn verify_snapshots(&self) -> Result<Vec<(LogPosition, PathBuf)>, SnapshotError> {
         let mut found = Vec::new();
-        for name in names(&self.path.join(SNAPSHOTS))? {
+        for name in list_names(&self.path.join(SNAPSHOTS))? {
             let directory = self.path.join(SNAPSHOTS).join(name);
             // The next start removes the others.
             let Some(position) = directory_position(&directory) else { continue };
@@ -53,7 +53,7 @@ impl GroupDirectory {
             let bytes = fs::read(&path).map_err(io("read", &path))?;
             for file in SnapshotMeta::from_file(&path, &bytes)?.files {
                 let path = directory.join(FILES).join(&file.name);
-                if measure(&path)? != (file.bytes, file.crc32c) {
+                if size_and_checksum(&path)? != (file.bytes, file.crc32c) {
                     let reason = format!("{}: its size or checksum is wrong", path.display());
                     return Err(SnapshotError::Corrupt(reason));
                 }
@@ -74,7 +74,7 @@ impl GroupDirectory {
         let current = Current { directory: 1, ..Current::default() };
         let state = to.join(current.directory.to_string());
         files.create_directory(&state)?;
-        for name in names(from)? {
+        for name in list_names(from)? {
             let copy = state.join(&name);
             removal::copy(&from.join(&name), &copy).map_err(io("copy a file to", &copy))?;
             files.sync_file(&copy)?;

@@ -35,7 +35,7 @@ fn the_configuration_is_that_of_the_last_entry_which_changed_it() {
     on_every_store(|machine| {
         assert_eq!(machine.dump().configuration, None);
         let configuration =
-            |id: u64| Configuration::first(&BTreeMap::from([(NodeId(id), format!("host:{id}"))]));
+            |id: u64| Configuration::initial(&BTreeMap::from([(NodeId(id), format!("host:{id}"))]));
         let change = |index, id| CommittedEntry {
             configuration: Some(configuration(id)),
             ..empty(index, 1)
@@ -67,7 +67,7 @@ fn an_entry_that_cannot_be_read_stops_the_machine() {
     let foreign = LogCommand { format: 99, ..in_no_session(put("k", "v")) };
     let refused = machine.apply(&[entry(1, &foreign)]);
     assert!(matches!(refused, Err(StateMachineError::Command { .. })), "{refused:?}");
-    assert_eq!(machine.applied(), LogPosition::default());
+    assert_eq!(machine.last_applied(), LogPosition::default());
 }
 
 #[test]

@@ -82,7 +82,7 @@ impl<S: StateStore, R: FnMut(Option<S>) -> S> Machine for On<S, R> {
     }
 
     fn applied(&self) -> LogPosition {
-        self.machine().applied()
+        self.machine().last_applied()
     }
 
     fn living_leases(&self) -> Vec<LeaseChange> {
@@ -191,7 +191,7 @@ pub(super) fn bytes(text: &'static str) -> Bytes {
     Bytes::from_static(text.as_bytes())
 }
 
-pub(super) fn held(value: &'static str, revision: u64, version: u64) -> Versioned {
+pub(super) fn versioned_value(value: &'static str, revision: u64, version: u64) -> Versioned {
     Versioned { value: bytes(value), revision, version, lease: 0 }
 }
 
@@ -260,7 +260,7 @@ pub(super) fn outcome(revision: u64, kind: OutcomeKind) -> Outcome {
     Outcome { revision, kind: kind as i32, ..Outcome::default() }
 }
 
-pub(super) fn done(revision: u64, previous: Option<Versioned>) -> Outcome {
+pub(super) fn done_outcome(revision: u64, previous: Option<Versioned>) -> Outcome {
     Outcome { previous, ..outcome(revision, OutcomeKind::Done) }
 }
 
@@ -268,7 +268,7 @@ pub(super) fn in_no_session(command: Command) -> LogCommand {
     LogCommand::new(0, 0, command)
 }
 
-pub(super) fn change(
+pub(super) fn change_event(
     revision: u64,
     key: &'static str,
     now: Option<Versioned>,

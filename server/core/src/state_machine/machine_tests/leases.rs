@@ -8,7 +8,7 @@ use crate::command::{Command, GrantLease, OutcomeKind, Versioned};
 fn a_lease_is_named_by_the_log_index_of_its_grant() {
     on_every_store(|machine| {
         machine.run(put("k", "v"));
-        assert_eq!(machine.run(grant(40)), done(2, None));
+        assert_eq!(machine.run(grant(40)), done_outcome(2, None));
         let status = LeaseStatus { ttl_ms: 40, keys: vec![], locks: vec![] };
         assert_eq!(machine.lease(2), Some(status));
         assert_eq!(machine.lease(1), None);
@@ -25,8 +25,8 @@ fn a_lease_takes_its_keys_with_it_in_order_at_one_revision() {
         let applied = machine.apply(&[entry(5, &in_no_session(revoke(1)))]);
         let with_lease = |versioned| Some(Versioned { lease: 1, ..versioned });
         let expected = [
-            change(5, "a", None, with_lease(held("2", 3, 1))),
-            change(5, "b", None, with_lease(held("1", 2, 1))),
+            change_event(5, "a", None, with_lease(versioned_value("2", 3, 1))),
+            change_event(5, "b", None, with_lease(versioned_value("1", 2, 1))),
         ];
         assert_eq!(applied.events, expected);
         assert_eq!(applied.leases, [LeaseChange::Ended { id: 1 }]);
@@ -89,7 +89,7 @@ fn a_lease_that_does_not_live_is_refused_and_nothing_changes() {
         for (index, command) in (4..).zip(refused) {
             assert_eq!(machine.run(command), outcome(index, OutcomeKind::LeaseNotFound));
         }
-        assert_eq!(machine.get("k"), Some(held("a", 1, 1)));
+        assert_eq!(machine.get("k"), Some(versioned_value("a", 1, 1)));
     });
 }
 

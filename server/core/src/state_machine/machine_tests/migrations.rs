@@ -113,7 +113,7 @@ struct World {
 
 impl World {
     fn new() -> World {
-        let map = ShardMap::first(&[NodeId(1)].into(), 2);
+        let map = ShardMap::initial(&[NodeId(1)].into(), 2);
         let mut groups: BTreeMap<u32, Box<dyn Machine>> = BTreeMap::new();
         for group in 0..2 {
             let mut machine: Box<dyn Machine> = Box::new(in_memory());
@@ -226,7 +226,8 @@ impl World {
     fn begin(&mut self) {
         let nodes: BTreeSet<NodeId> = [NodeId(1)].into();
         if self.map().groups.len() < GROUPS_MAX
-            && let Ok(begun) = self.map().begin(&Placement::new(), &nodes, |_| String::new())
+            && let Ok(begun) =
+                self.map().with_migration_started(&Placement::new(), &nodes, |_| String::new())
         {
             self.change(begun);
         }
@@ -375,7 +376,7 @@ fn plan(map: ShardMap) -> Coordinator {
             MigrationStage::Creating => {
                 let reserve = ShardStep::Reserve(Reserve { migration: migration.id });
                 plan.push_back(Todo::Perform(migration.group_id().0, reserve));
-                plan.push_back(Todo::Change(map.at(MigrationStage::Moving)));
+                plan.push_back(Todo::Change(map.with_stage(MigrationStage::Moving)));
             }
             MigrationStage::Moving => {
                 let left = sources.into_iter().find(|it| !migration.moved.contains(&it.group.0));
@@ -392,9 +393,11 @@ fn plan(map: ShardMap) -> Coordinator {
                         plan.push_back(Todo::Copy(source.clone()));
                         plan.push_back(Todo::CopySessions(from.0));
                         plan.push_back(Todo::Activate(source));
-                        plan.push_back(Todo::Change(map.moved(from, 0)));
+                        plan.push_back(Todo::Change(map.with_source_moved(from, 0)));
                     }
-                    None => plan.push_back(Todo::Change(map.at(MigrationStage::Forgetting))),
+                    None => {
+                        plan.push_back(Todo::Change(map.with_stage(MigrationStage::Forgetting)))
+                    }
                 }
             }
             MigrationStage::Returning => {
@@ -404,7 +407,7 @@ fn plan(map: ShardMap) -> Coordinator {
                 let activate = Activate { migration: migration.id, segments, revision_floor: 0 };
                 plan.push_back(Todo::Perform(group.0, all));
                 plan.push_back(Todo::Perform(group.0, ShardStep::Activate(activate)));
-                plan.push_back(Todo::Change(map.returned()));
+                plan.push_back(Todo::Change(map.with_keys_returned()));
             }
             MigrationStage::Forgetting => {
                 for source in sources {
@@ -412,7 +415,7 @@ fn plan(map: ShardMap) -> Coordinator {
                     plan.push_back(Todo::Perform(source.group.0, own));
                     plan.push_back(Todo::Forget(source.group.0));
                 }
-                plan.push_back(Todo::Change(map.complete()));
+                plan.push_back(Todo::Change(map.with_migration_complete()));
             }
         }
     }

@@ -6,10 +6,13 @@ use crate::command::{CloseSession, Command, KeepSession, OutcomeKind};
 #[test]
 fn a_session_is_named_by_its_log_index_or_as_the_command_says() {
     on_every_store(|machine| {
-        assert_eq!(machine.run(open_session(0)), done(1, None));
-        assert_eq!(machine.run(open_session(900)), done(2, None));
-        assert_eq!(machine.run_in(1, 1, put("k", "a")), done(3, None));
-        assert_eq!(machine.run_in(900, 1, put("k", "b")), done(4, Some(held("a", 3, 1))));
+        assert_eq!(machine.run(open_session(0)), done_outcome(1, None));
+        assert_eq!(machine.run(open_session(900)), done_outcome(2, None));
+        assert_eq!(machine.run_in(1, 1, put("k", "a")), done_outcome(3, None));
+        assert_eq!(
+            machine.run_in(900, 1, put("k", "b")),
+            done_outcome(4, Some(versioned_value("a", 3, 1)))
+        );
         let unknown = machine.run_in(2, 1, put("k", "c"));
         assert_eq!(unknown, outcome(5, OutcomeKind::SessionExpired));
         assert_eq!(machine.value("k"), Some(bytes("b")));
@@ -22,11 +25,11 @@ fn a_retry_gets_the_first_answer_and_has_no_effect() {
         machine.run(open_session(0));
         machine.run(put("k", "a"));
         let first = machine.run_in(1, 1, cas("k", Some("a"), "b"));
-        assert_eq!(first, done(3, Some(held("a", 2, 1))));
+        assert_eq!(first, done_outcome(3, Some(versioned_value("a", 2, 1))));
         machine.run(put("k", "a"));
         machine.restart();
         assert_eq!(machine.run_in(1, 1, cas("k", Some("a"), "b")), first);
-        assert_eq!(machine.get("k"), Some(held("a", 4, 3)));
+        assert_eq!(machine.get("k"), Some(versioned_value("a", 4, 3)));
     });
 }
 
@@ -48,7 +51,10 @@ fn a_sequence_number_of_the_past_is_stale() {
         machine.run(open_session(0));
         machine.run_in(1, 5, put("k", "a"));
         assert_eq!(machine.run_in(1, 4, put("k", "b")), outcome(3, OutcomeKind::StaleSequence));
-        assert_eq!(machine.run_in(1, 6, put("k", "c")), done(4, Some(held("a", 2, 1))));
+        assert_eq!(
+            machine.run_in(1, 6, put("k", "c")),
+            done_outcome(4, Some(versioned_value("a", 2, 1)))
+        );
     });
 }
 

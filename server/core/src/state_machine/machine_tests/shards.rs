@@ -18,8 +18,8 @@ const MIGRATION: u64 = 2;
 /// The part that the only group gives to a second one.
 fn source() -> Source {
     let nodes: BTreeSet<NodeId> = [NodeId(1)].into();
-    let map = ShardMap::first(&nodes, 1);
-    let begun = map.begin(&Placement::new(), &nodes, |_| String::new()).unwrap();
+    let map = ShardMap::initial(&nodes, 1);
+    let begun = map.with_migration_started(&Placement::new(), &nodes, |_| String::new()).unwrap();
     begun.sources().unwrap().remove(0)
 }
 
@@ -159,14 +159,14 @@ fn keys_arrive_as_they_were_and_revisions_go_on_above() {
         }
         from.run(put(other, "o"));
         migrate(from, to);
-        assert_eq!(to.get(gone), Some(held("4", 9, 5)));
-        assert_eq!(to.get(other), Some(held("o", 11, 1)));
+        assert_eq!(to.get(gone), Some(versioned_value("4", 9, 5)));
+        assert_eq!(to.get(other), Some(versioned_value("o", 11, 1)));
         assert_eq!(to.query(&Query::Get { key: bytes(stays) }), QueryReply::WrongGroup);
         to.restart();
         // Twelve revisions were there, and the fourth entry is here.
         let put = to.run(put(gone, "5"));
-        assert_eq!((put.revision, put.previous), (13, Some(held("4", 9, 5))));
-        assert_eq!(to.get(gone), Some(held("5", 13, 6)));
+        assert_eq!((put.revision, put.previous), (13, Some(versioned_value("4", 9, 5))));
+        assert_eq!(to.get(gone), Some(versioned_value("5", 13, 6)));
     });
 }
 
@@ -186,7 +186,7 @@ fn what_has_moved_is_deleted_where_it_was_and_nothing_else() {
         );
         let applied = from.apply(&[entry]);
         assert_eq!(applied.events, [], "the keys live on elsewhere");
-        assert_eq!(from.dump().keys, [(bytes(stays), held("1", 3, 1))]);
+        assert_eq!(from.dump().keys, [(bytes(stays), versioned_value("1", 3, 1))]);
         assert_eq!(leaving(from, MIGRATION), Some(vec![]));
     });
 }
@@ -251,7 +251,7 @@ fn steps_that_come_late_change_nothing() {
 #[test]
 fn a_group_that_takes_no_part_takes_nothing_in() {
     on_every_store(|machine| {
-        let moved = MovedKey { key: bytes("k"), held: held("v", 9, 1) };
+        let moved = MovedKey { key: bytes("k"), held: versioned_value("v", 9, 1) };
         assert_eq!(kind(&machine.run(ingest(vec![moved], vec![]))), OutcomeKind::Mismatch);
         assert_eq!(kind(&machine.run(activate(9))), OutcomeKind::Mismatch);
         assert_eq!(machine.get("k"), None);

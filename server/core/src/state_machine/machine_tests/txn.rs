@@ -36,18 +36,18 @@ fn each_step_sees_the_steps_before_it_and_says_what_it_found() {
         assert_eq!(outcome.kind(), OutcomeKind::Done);
         assert_eq!(outcome.revision, 2);
         let expected = [
-            Some(held("1", 1, 1)),
-            Some(held("1", 1, 1)),
-            Some(held("2", 2, 2)),
-            Some(held("23", 2, 3)),
-            Some(held("23", 2, 3)),
+            Some(versioned_value("1", 1, 1)),
+            Some(versioned_value("1", 1, 1)),
+            Some(versioned_value("2", 2, 2)),
+            Some(versioned_value("23", 2, 3)),
+            Some(versioned_value("23", 2, 3)),
             None,
             None,
             None,
         ];
         assert_eq!(found(outcome), expected);
-        assert_eq!(machine.get("a"), Some(held("4", 2, 1)));
-        assert_eq!(machine.get("b"), Some(held("5", 2, 1)));
+        assert_eq!(machine.get("a"), Some(versioned_value("4", 2, 1)));
+        assert_eq!(machine.get("b"), Some(versioned_value("5", 2, 1)));
     });
 }
 
@@ -61,12 +61,12 @@ fn the_other_list_is_performed_if_one_comparison_does_not_hold() {
         let (then, otherwise) = lists();
         let outcome = machine.run(txn(vec![holds.clone(), fails], then, otherwise));
         assert_eq!(outcome.kind(), OutcomeKind::Mismatch);
-        assert_eq!(found(outcome), [Some(held("1", 1, 1)), None]);
+        assert_eq!(found(outcome), [Some(versioned_value("1", 1, 1)), None]);
         assert_eq!(machine.value("x"), Some(bytes("else")));
         let (then, otherwise) = lists();
         let outcome = machine.run(txn(vec![holds], then, otherwise));
         assert_eq!(outcome.kind(), OutcomeKind::Done);
-        assert_eq!(found(outcome), [Some(held("else", 2, 1))]);
+        assert_eq!(found(outcome), [Some(versioned_value("else", 2, 1))]);
         assert_eq!(machine.value("x"), Some(bytes("then")));
     });
 }
@@ -156,8 +156,13 @@ fn a_transaction_is_one_change_of_each_of_its_keys() {
         ];
         let events = machine.apply(&[entry(2, &in_no_session(txn(vec![], steps, vec![])))]).events;
         let expected = [
-            change(2, "a", Some(held("2", 2, 1)), None),
-            change(2, "b", Some(held("3", 2, 3)), Some(held("old", 1, 1))),
+            change_event(2, "a", Some(versioned_value("2", 2, 1)), None),
+            change_event(
+                2,
+                "b",
+                Some(versioned_value("3", 2, 3)),
+                Some(versioned_value("old", 1, 1)),
+            ),
         ];
         assert_eq!(events, expected);
     });

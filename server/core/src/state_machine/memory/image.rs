@@ -107,7 +107,7 @@ impl SnapshotStore for MemoryStateStore {
     }
 
     fn keep_snapshots(&mut self, count: usize) {
-        self.kept.snapshots.keep(count);
+        self.kept.snapshots.set_limit(count);
     }
 
     fn snapshots(&self) -> Vec<Arc<dyn SnapshotSource>> {

@@ -42,7 +42,7 @@ impl SnapshotStore for RocksdbStateStore {
             return Err(SnapshotError::Refused("the state is empty".to_owned()).into());
         }
         let snapshots = self.group.snapshots();
-        let (taker, first) = (self.group.taker(), first.clone());
+        let (taker, first) = (self.group.snapshot_taker(), first.clone());
         let must_check = taker.replaces_damaged();
         if snapshots.first().is_some_and(|newest| newest.position() == self.applied) && !must_check
         {
@@ -97,7 +97,7 @@ impl SnapshotStore for RocksdbStateStore {
     }
 
     fn persist_owner(&self) -> Result<(), StateStoreError> {
-        self.cluster.mark(self.db.path())?;
+        self.cluster.write_owner_file(self.db.path())?;
         // An empty state needs no flush, because its first batch has the records.
         if self.applied.index.0 == 0 {
             return Ok(());
@@ -124,7 +124,7 @@ impl SnapshotStore for RocksdbStateStore {
         let open = |directory: &Path| -> Result<Opened, StateStoreError> {
             let opened = open_received(options, directory, &meta)?;
             cluster.record_if_missing(&opened.db)?;
-            cluster.mark(directory)?;
+            cluster.write_owner_file(directory)?;
             Ok(opened)
         };
         let (opened, old) = self.group.install(received, open)?;

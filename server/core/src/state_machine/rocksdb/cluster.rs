@@ -12,7 +12,7 @@ use crate::cluster_id::ClusterId;
 use crate::snapshot::GroupDirectory;
 use crate::state_machine::RocksdbConfig;
 use crate::state_machine::StateStoreError;
-use crate::state_machine::rocksdb_records::{CLUSTER, GROUP, decode, number};
+use crate::state_machine::rocksdb_records::{CLUSTER, GROUP, decode, decode_id};
 use crate::types::GroupId;
 
 /// The operation named in the error for a state that belongs to another cluster or group.
@@ -47,12 +47,12 @@ impl OwnCluster {
     }
 
     /// Names this node's data directory in the directory of a database.
-    pub(super) fn mark(&self, files: &Path) -> Result<(), StateStoreError> {
-        self.owner().map_or(Ok(()), |owner| owner.mark(files))
+    pub(super) fn write_owner_file(&self, files: &Path) -> Result<(), StateStoreError> {
+        self.owner().map_or(Ok(()), |owner| owner.write_owner_file(files))
     }
 
     /// Adds the cluster and group records to each batch, up to the first batch for which the cluster is known.
-    pub(super) fn record(&mut self, batch: &mut WriteBatch) {
+    pub(super) fn add_to_batch(&mut self, batch: &mut WriteBatch) {
         if !self.is_recorded
             && let Some(group) = self.group
         {
@@ -103,7 +103,7 @@ impl RocksdbStateStore {
     }
 
     /// Names the owner in the closed state in the directory of a group.
-    pub fn adopt(
+    pub fn assign_owner(
         directory: &Path,
         owner: &StateOwner,
         group: GroupId,
@@ -113,27 +113,29 @@ impl RocksdbStateStore {
             state.set_owner(&owner.cluster, group)?;
             state.flush()?;
         }
-        GroupDirectory::find_state(directory)?.map_or(Ok(()), |files| owner.mark(&files))
+        GroupDirectory::find_state(directory)?
+            .map_or(Ok(()), |files| owner.write_owner_file(&files))
     }
 
     /// Fails if the state belongs to another cluster or to another group.
     pub fn check_owner(&self, cluster: &ClusterId, group: GroupId) -> Result<(), StateStoreError> {
         self.check_cluster(cluster)?;
         let Some(bytes) = get(&self.db, GROUP)? else { return Ok(()) };
-        let found = number(&bytes, "group")?;
+        let found = decode_id(&bytes, "group")?;
         if found == u64::from(group.0) {
             return Ok(());
         }
-        Err(refusal(self.db.path(), &format!("belongs to another group, {found}")))
+        Err(foreign_state_error(self.db.path(), &format!("belongs to another group, {found}")))
     }
 
     /// Fails if the state belongs to another cluster. That is no damage: a repair would delete the
     /// data of that cluster.
     pub(crate) fn check_cluster(&self, own: &ClusterId) -> Result<(), StateStoreError> {
         match self.recorded_cluster()?.filter(|found| found.is_foreign_to(own)) {
-            Some(found) => {
-                Err(refusal(self.db.path(), &format!("belongs to another cluster, {found}")))
-            }
+            Some(found) => Err(foreign_state_error(
+                self.db.path(),
+                &format!("belongs to another cluster, {found}"),
+            )),
             None => Ok(()),
         }
     }
@@ -144,7 +146,7 @@ impl RocksdbStateStore {
 }
 
 /// The error for a state that is not this node's own.
-pub(super) fn refusal(files: &Path, reason: &str) -> StateStoreError {
+pub(super) fn foreign_state_error(files: &Path, reason: &str) -> StateStoreError {
     let reason = format!("{} {reason}\nhint: is the right volume mounted there?", files.display());
     StateStoreError::Engine { what: OTHER_CLUSTER, reason }
 }

@@ -25,7 +25,7 @@ pub struct IntactCopy {
 impl RocksdbStateStore {
     /// The last entry in the state of this group's directory. Changes nothing. Reads the whole state
     /// if an earlier process has found damage.
-    pub fn examine(
+    pub fn read_last_applied(
         directory: &Path,
         cluster: &ClusterId,
         group: GroupId,
@@ -49,7 +49,7 @@ impl RocksdbStateStore {
 
     /// Does the directory of a group have a table, of a state or of a snapshot?
     pub(crate) fn has_data(directory: &Path) -> Result<bool, StateStoreError> {
-        let copies = GroupDirectory::copies(directory)?;
+        let copies = GroupDirectory::state_and_snapshot_paths(directory)?;
         copies.iter().try_fold(false, |has_data, files| Ok(has_data || has_table(files)?))
     }
 
@@ -60,7 +60,7 @@ impl RocksdbStateStore {
     ) -> Result<Option<IntactCopy>, StateStoreError> {
         let mut copies = Vec::new();
         for directory in directories {
-            for files in GroupDirectory::copies(directory)? {
+            for files in GroupDirectory::state_and_snapshot_paths(directory)? {
                 let applied = RocksdbStateStore::open_read_only(&files).map(|copy| copy.applied());
                 let applied = applied.ok().filter(|applied| applied.index >= least);
                 copies.extend(applied.map(|applied| IntactCopy { files, applied }));

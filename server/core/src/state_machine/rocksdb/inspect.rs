@@ -106,7 +106,7 @@ impl RocksdbStateStore {
             Some(bytes) => decode(&bytes, "record of shards")?,
         };
         Ok(RocksdbStateStore {
-            group: GroupDirectory::unread(directory, DIRECTORY),
+            group: GroupDirectory::without_snapshots(directory, DIRECTORY),
             options,
             applied: applied_in(&db)?,
             configuration: configuration_in(&db)?,

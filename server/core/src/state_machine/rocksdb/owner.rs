@@ -8,7 +8,7 @@ use std::fs::{self, File};
 use std::path::Path;
 
 use super::RocksdbStateStore;
-use super::cluster::refusal;
+use super::cluster::foreign_state_error;
 use crate::cluster_id::ClusterId;
 use crate::snapshot::GroupDirectory;
 use crate::state_machine::StateStoreError;
@@ -33,13 +33,13 @@ impl StateOwner {
         if let Some(files) = current.filter(|_| !is_marked) {
             self.check_cluster(&files, requires_identity)?;
         }
-        let copies = GroupDirectory::copies(directory).unwrap_or_default();
+        let copies = GroupDirectory::state_and_snapshot_paths(directory).unwrap_or_default();
         for entry in copies.iter().flat_map(fs::read_dir).flatten().flatten() {
             let name = entry.file_name().to_string_lossy().into_owned();
             if let Some((node, _)) = name.strip_prefix(PREFIX).and_then(|id| id.split_once('-'))
                 && name != self.file_name()
             {
-                return Err(refusal(
+                return Err(foreign_state_error(
                     directory,
                     &format!("belongs to another data directory, of node {node}"),
                 ));
@@ -50,7 +50,7 @@ impl StateOwner {
 
     /// Names this owner in the directory of a database. If a power loss takes the file, the cluster
     /// in the state is the proof.
-    pub fn mark(&self, files: &Path) -> Result<(), StateStoreError> {
+    pub fn write_owner_file(&self, files: &Path) -> Result<(), StateStoreError> {
         let path = files.join(self.file_name());
         let created = if path.exists() { Ok(()) } else { File::create_new(&path).map(drop) };
         created.map_err(|error| StateStoreError::Engine {
@@ -68,9 +68,9 @@ impl StateOwner {
         };
         match state.recorded_cluster() {
             Ok(Some(found)) if !is_own(&found) => {
-                Err(refusal(files, &format!("belongs to another cluster, {found}")))
+                Err(foreign_state_error(files, &format!("belongs to another cluster, {found}")))
             }
-            Ok(None) if requires_identity => Err(refusal(
+            Ok(None) if requires_identity => Err(foreign_state_error(
                 files,
                 "has no identity, so it may belong to another cluster of an earlier release",
             )),

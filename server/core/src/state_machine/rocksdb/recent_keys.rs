@@ -39,7 +39,7 @@ impl RecentKeys {
     }
 
     /// Records that a key was set or deleted.
-    pub(super) fn written(&mut self, key: &[u8], record: Option<&Versioned>) {
+    pub(super) fn record_write(&mut self, key: &[u8], record: Option<&Versioned>) {
         let stored_key = match self.young.remove_entry(key) {
             Some((stored_key, previous)) => {
                 self.young_bytes -= record_bytes(key, &previous);
@@ -93,7 +93,7 @@ mod tests {
                 let record = length.map(|length| {
                     Versioned { value: vec![key; length].into(), revision, version: 1, lease: 0 }
                 });
-                cache.written(&[key], record.as_ref());
+                cache.record_write(&[key], record.as_ref());
                 if length.is_some_and(|length| length < 800) {
                     prop_assert_eq!(cache.get(&[key]), record.as_ref());
                 }

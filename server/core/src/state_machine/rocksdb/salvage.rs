@@ -12,7 +12,7 @@ use super::{RecentKeys, RocksdbStateStore, engine, get};
 use crate::removal::{self, RemovalReason};
 use crate::shard::Sharding;
 use crate::state_machine::rocksdb_records::{
-    APPLIED, KIND_KEY, SHARDING, decode, decode_applied, split_versioned, versioned,
+    APPLIED, KIND_KEY, SHARDING, decode, decode_applied, split_versioned, versioned_from_parts,
 };
 use crate::state_machine::{Changes, StateStore, StateStoreError};
 use crate::types::LogIndex;
@@ -120,7 +120,7 @@ impl DamagedState {
     }
 
     /// The ranges that cannot be read, ascending.
-    pub fn holes(&self) -> Result<Vec<RecordRange>, StateStoreError> {
+    pub fn unreadable_ranges(&self) -> Result<Vec<RecordRange>, StateStoreError> {
         self.visit(&RecordRange::all(), |_, _| Ok(()))
     }
 
@@ -251,5 +251,5 @@ impl RocksdbStateStore {
 }
 
 fn revision_of(record: &[u8]) -> Result<u64, StateStoreError> {
-    split_versioned(record).map(|(header, _)| versioned(header, &[]).revision)
+    split_versioned(record).map(|(header, _)| versioned_from_parts(header, &[]).revision)
 }

@@ -64,14 +64,14 @@ impl Admin for AdminService {
             group: group.0,
             groups: self.0.node.groups().into_iter().map(|group| group.0).collect(),
             map_version: self.0.shards().map().version,
-            migration: self.0.resharding.progress(),
+            migration: self.0.resharding.describe_progress(),
             wall_clock: wall_clock(),
             cluster_id: cluster.is_known().then(|| cluster.to_string()),
             command_version: Some(config.metrics.command_version.get()),
             ..StatusResponse::default()
         };
         for group in self.0.node.groups() {
-            let lack = self.0.node.repairs(group).own;
+            let lack = self.0.node.repair_status(group).own;
             about_node.repairs.extend(lack.map(|lack| (group.0, lack.name().to_owned())));
             let Some(replica) = self.0.node.status(group) else { continue };
             if replica.removed {
@@ -111,7 +111,7 @@ impl Admin for AdminService {
         if replica.role != Role::Leader {
             return Err(self.0.status_of(Refusal::not_leader(replica.leader)));
         }
-        let Repairs { own, followers, .. } = self.0.node.repairs(group);
+        let Repairs { own, followers, .. } = self.0.node.repair_status(group);
         let repairs = own.map(|lack| (replica.id, lack)).into_iter().chain(followers);
         Ok(Response::new(ListMembersResponse {
             group: group.0,
@@ -140,7 +140,7 @@ impl Admin for AdminService {
         let timeout_ticks = u64::try_from(ticks).unwrap_or(u64::MAX).max(1);
         let what = Administer::ChangeMembers { change: change.clone(), timeout_ticks };
         self.administer(GroupId(group), what).await?;
-        self.0.resharding.remember(GroupId(group), &change).await;
+        self.0.resharding.store_members(GroupId(group), &change).await;
         let members = self.0.node.status(GroupId(group)).map(|it| it.members).unwrap_or_default();
         let members = members.iter().map(member).collect();
         Ok(Response::new(ChangeMembersResponse { members }))
@@ -233,7 +233,7 @@ impl Admin for AdminService {
             Group {
                 id: group.id,
                 members: group.members.clone(),
-                share: shards.share(id),
+                share: shards.share_in_millionths(id),
                 state: state.to_owned(),
                 leader: leader.map_or(0, |leader| leader.0),
             }
@@ -241,7 +241,7 @@ impl Admin for AdminService {
         Ok(Response::new(ListGroupsResponse {
             version: map.version,
             groups: groups.collect(),
-            migration: self.0.resharding.progress(),
+            migration: self.0.resharding.describe_progress(),
         }))
     }
 

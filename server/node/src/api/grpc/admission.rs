@@ -38,13 +38,13 @@ impl Admission {
     }
 
     /// A guard that counts no request yet; see [`Admitted::enter`].
-    pub(super) fn counter(&self) -> Admitted {
+    pub(super) fn empty_guard(&self) -> Admitted {
         Admitted { shared: Arc::clone(&self.0), count: 0 }
     }
 
     /// Counts one request, or refuses it.
     pub(super) fn enter(&self) -> Result<Admitted, Refusal> {
-        let mut admitted = self.counter();
+        let mut admitted = self.empty_guard();
         admitted.enter()?;
         Ok(admitted)
     }
@@ -107,7 +107,7 @@ mod tests {
     fn the_limit_is_for_all_together_and_places_come_back() {
         let admission = Admission::new(2);
         let one = admission.enter().unwrap();
-        let mut admitted = admission.counter();
+        let mut admitted = admission.empty_guard();
         admitted.enter().unwrap();
         let refusal = admitted.enter().unwrap_err();
         assert_eq!((refusal.kind, refusal.excess.unwrap().max), (ErrorKind::Busy, 2));

@@ -96,8 +96,8 @@ fn shutting_down() -> Refusal {
 
 /// Opens a snapshot that has every write that was acknowledged before the call.
 async fn open(api: &Api, group: GroupId) -> Result<SnapshotExport, Refusal> {
-    if api.leaders.replica(group).is_none() {
-        let member = api.leaders.member(group);
+    if api.leaders.local_leadership(group).is_none() {
+        let member = api.leaders.node_to_ask(group);
         if let Some(member) = member {
             // If that member is down, the client's next attempt hears of another one.
             api.leaders.not_leader(group, member, None);

@@ -21,7 +21,7 @@ impl Forwarding {
     }
 
     /// The pipeline to a peer, if there is a connection to it. Must be called on a tokio runtime.
-    pub(super) fn to(&self, peer: NodeId) -> Option<Pipeline> {
+    pub(super) fn pipeline_to(&self, peer: NodeId) -> Option<Pipeline> {
         // No code panics between two changes that belong together.
         let mut pipelines = self.pipelines.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(pipeline) = pipelines.get(&peer).filter(|pipeline| !pipeline.is_cut()) {

@@ -32,7 +32,7 @@ struct Handover {
 
 impl Handover {
     fn moves(&self, request: &Request, group: GroupId) -> bool {
-        group == self.from && operation::group(request, &self.after).ok() != Some(group)
+        group == self.from && operation::group_of(request, &self.after).ok() != Some(group)
     }
 }
 
@@ -51,13 +51,13 @@ impl FrozenKeys {
 
     /// Records that a group does not serve the keys of a request. The map alone cannot tell that: a
     /// group goes on serving the moving keys while some of them have leases.
-    pub(super) fn refused(&self, request: &Request, group: GroupId) {
+    pub(super) fn record_refusal(&self, request: &Request, group: GroupId) {
         let shards = self.shards.get();
         let map = shards.map();
         if map.migration.as_ref().is_some_and(|it| it.handing_over)
             && !self.contains(request, group)
-            && operation::group(request, &shards).ok() == Some(group)
-            && let Ok(after) = Shards::new(map.moved(group, 0))
+            && operation::group_of(request, &shards).ok() == Some(group)
+            && let Ok(after) = Shards::new(map.with_source_moved(group, 0))
         {
             let handover = Handover { version: map.version, from: group, after };
             if handover.moves(request, group) {

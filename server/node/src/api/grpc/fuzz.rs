@@ -16,7 +16,7 @@ use crate::resharding::ShardMapCache;
 use crate::transport::Directory;
 
 static VIEW: LazyLock<ShardMapCache> = LazyLock::new(|| {
-    let map = ShardMap::first(&[NodeId(1)].into(), 8);
+    let map = ShardMap::initial(&[NodeId(1)].into(), 8);
     ShardMapCache::new(map).expect("the map has groups")
 });
 
@@ -40,8 +40,8 @@ pub fn request(bytes: &[u8]) {
         return;
     };
     let checked = operation::check(&request, &CONFIG.limits);
-    let _ = operation::group(&request, &VIEW.get());
+    let _ = operation::group_of(&request, &VIEW.get());
     let _ = operation::served_by(&operation::for_forwarding(request.clone()));
-    let asked = operation::ask(&request, &CONFIG);
+    let asked = operation::to_node_request(&request, &CONFIG);
     assert!(checked.is_err() || asked.is_ok(), "{request:?} is in order, and cannot be asked");
 }

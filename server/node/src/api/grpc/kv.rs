@@ -123,11 +123,11 @@ impl Kv for KvService {
         &self,
         request: Request<WatchRequest>,
     ) -> Result<Response<Self::WatchStream>, Status> {
-        let account = self.0.account(request.extensions());
-        let stream = watch::start(&self.0, request.get_ref(), account.patient()).await;
+        let account = self.0.reply_account(request.extensions());
+        let stream = watch::start(&self.0, request.get_ref(), account.without_deadline()).await;
         let stream = stream.map_err(|refusal| self.0.status_of(refusal))?;
         let credential = request.extensions().get::<Credential>().cloned();
-        Ok(account.stream(revocable(stream, credential, Right::Read)))
+        Ok(account.stream_response(revocable(stream, credential, Right::Read)))
     }
 
     type PipelineStream = BoxStream<PipelineResponse>;
@@ -143,9 +143,9 @@ impl Kv for KvService {
         let credential = request.extensions().get::<Credential>().cloned();
         // The rights of the stream are fixed here, once.
         let right = if let Caller::Client(right) = caller { right } else { Right::Read };
-        let account = self.0.account(request.extensions());
+        let account = self.0.reply_account(request.extensions());
         let stream =
             PipelineStream::new(self.0.clone(), caller, account.clone(), request.into_inner());
-        Ok(account.stream(revocable(stream, credential, right)))
+        Ok(account.stream_response(revocable(stream, credential, right)))
     }
 }

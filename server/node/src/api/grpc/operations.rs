@@ -24,21 +24,27 @@ impl Operations {
     }
 
     /// The group of a request and the node's part of it, or the error that refuses it.
-    pub fn ask(&self, request: &Request) -> Result<(GroupId, Ask), Box<Response>> {
+    pub fn to_node_request(&self, request: &Request) -> Result<(GroupId, Ask), Box<Response>> {
         let ask = || {
             operation::check(request, &self.config.limits)?;
             if matches!(request, Request::Scan(_)) {
                 // A simulated node does not merge the pages of several groups.
                 operation::whole_range(&self.config.shards.get())?;
             }
-            let group = operation::group(request, &self.config.shards.get())?;
-            Ok((group, operation::ask(request, &self.config)?))
+            let group = operation::group_of(request, &self.config.shards.get())?;
+            Ok((group, operation::to_node_request(request, &self.config)?))
         };
         ask().map_err(|refusal| Box::new(refused(refusal)))
     }
 
     /// Translates the replica's reply for the client. `term` is the replica's.
-    pub fn reply(&self, request: &Request, group: GroupId, term: Term, reply: Reply) -> Response {
+    pub fn translate_reply(
+        &self,
+        request: &Request,
+        group: GroupId,
+        term: Term,
+        reply: Reply,
+    ) -> Response {
         let answered = match reply {
             Reply::Applied { term, outcome } => Ok(Answered::Write(WriteReply { term, outcome })),
             Reply::KeptAlive { ttl_ticks, ttl_ms } => {
@@ -53,7 +59,7 @@ impl Operations {
     }
 
     /// Translates the result of a query for the client. `term` is the replica's.
-    pub fn found(
+    pub fn translate_query_reply(
         &self,
         request: &Request,
         group: GroupId,
@@ -72,11 +78,11 @@ impl Operations {
         term: Term,
         answered: Result<Answered, NodeError>,
     ) -> Response {
-        let access: Access = operation::access(request);
+        let access: Access = operation::access_kind(request);
         let reply_context = ReplyContext { config: &self.config, group, term };
         let reply = answered
             .map_err(|error| Refusal::from_node(access, error))
-            .and_then(|answered| operation::reply(request, answered, reply_context));
+            .and_then(|answered| operation::to_response(request, answered, reply_context));
         reply.unwrap_or_else(refused)
     }
 }

@@ -94,7 +94,7 @@ impl Refusal {
     }
 
     /// The keys of a watch belong to several groups since this revision.
-    pub(super) fn scattered(revision: u64, message: String) -> Refusal {
+    pub(super) fn spans_groups(revision: u64, message: String) -> Refusal {
         let first_revision = revision + 1;
         Refusal { first_revision, ..Refusal::definite(ErrorKind::SpansGroups, message) }
     }
@@ -135,7 +135,7 @@ impl Refusal {
     }
 
     /// The reply was dropped, because too many replies wait for clients to read them.
-    pub(super) fn unread(access: Access, bytes: usize) -> Refusal {
+    pub(super) fn reply_dropped(access: Access, bytes: usize) -> Refusal {
         Refusal {
             kind: ErrorKind::Busy,
             indefinite: access == Access::Write,
@@ -144,7 +144,7 @@ impl Refusal {
         }
     }
 
-    /// The size of the reply that [`Self::unread`] stands for, if the request can be repeated.
+    /// The size of the reply that [`Self::reply_dropped`] stands for, if the request can be repeated.
     pub(super) fn needed_room(&self) -> Option<usize> {
         let excess = self.excess.as_ref().filter(|it| it.limit == UNREAD_BYTES && !self.indefinite);
         usize::try_from(excess?.asked).ok()

@@ -32,7 +32,7 @@ struct CountedBody {
 impl Account {
     /// The response with this stream. On a connection each message gets a buffer of its own, because
     /// tonic would keep that of the largest message for as long as the stream is open.
-    pub(super) fn stream<T: Message + 'static>(
+    pub(super) fn stream_response<T: Message + 'static>(
         &self,
         messages: BoxStream<T>,
     ) -> Response<BoxStream<T>> {

@@ -32,7 +32,7 @@ where
     match credential {
         None => Box::pin(stream),
         Some(credential) => {
-            let revoked = Box::pin(credential.loses(right));
+            let revoked = Box::pin(credential.wait_until_revoked(right));
             Box::pin(Revocable { stream: Some(stream), revoked })
         }
     }

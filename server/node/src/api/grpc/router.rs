@@ -201,15 +201,15 @@ impl Api {
                 format!("{DIFFERENT_CLUSTERS}: this one to {own}, and another to {named}");
             return Err(self.status_of(Refusal::definite(ErrorKind::InvalidRequest, message)));
         }
-        let account = self.account(call.extensions());
+        let account = self.reply_account(call.extensions());
         if !account.has_room(Access::Read, 0) {
-            return Err(self.status_of(Refusal::unread(Access::Read, 0)));
+            return Err(self.status_of(Refusal::reply_dropped(Access::Read, 0)));
         }
         Ok(account)
     }
 
     /// The account of unread replies for the connection that these call extensions belong to.
-    pub(super) fn account(&self, extensions: &http::Extensions) -> Account {
+    pub(super) fn reply_account(&self, extensions: &http::Extensions) -> Account {
         self.unread.account(extensions.get::<ConnectionHandle>().cloned())
     }
 
@@ -219,7 +219,7 @@ impl Api {
         request: Request<K>,
     ) -> Result<Response<K::Reply>, Status> {
         let deadline = deadline(&request, self.config.limits.request_timeout);
-        let account = self.account(request.extensions());
+        let account = self.reply_account(request.extensions());
         let result = self.admit_and_attempt(request.into_inner().into(), deadline, &account).await;
         let response = result.and_then(|(response, charge)| {
             let mut response = Response::new(K::reply(response).ok_or_else(wrong_reply)?);
@@ -264,13 +264,13 @@ impl Api {
     }
 
     /// Checks a request, and returns its group. Refuses requests for keys of several groups.
-    pub(super) fn admissible(
+    pub(super) fn validate_request(
         &self,
         request: &AnyRequest,
         shards: &Shards,
     ) -> Result<GroupId, Refusal> {
         operation::check(request, &self.config.limits)?;
-        operation::group(request, shards)
+        operation::group_of(request, shards)
     }
 
     /// The node that performs a request now. `replica` is that of the request's group on this node.
@@ -292,7 +292,7 @@ impl Api {
         let is_local = matches!(served_by, ServedBy::Member | ServedBy::Here);
         let is_removed = is_local && self.node.status(group).is_some_and(|status| status.removed);
         let Some(replica) = replica.filter(|_| !is_removed) else {
-            let member = self.leaders.member(group);
+            let member = self.leaders.node_to_ask(group);
             return match member.filter(|_| !served_by.forbids_forwarding()) {
                 Some(member) => Route::Leader(member),
                 None => Route::Nowhere { leader: member },
@@ -339,7 +339,7 @@ impl Api {
     }
 
     /// Translates the node's answer for the client.
-    pub(super) fn reply(
+    pub(super) fn translate_answer(
         &self,
         request: &AnyRequest,
         group: GroupId,
@@ -348,7 +348,7 @@ impl Api {
         let answered = answer.map_err(|error| Self::refusal_of(request, error))?;
         let term = self.node.leadership(group).map_or(Term(0), |replica| replica.term);
         let reply_context = ReplyContext { config: &self.config, group, term };
-        operation::reply(request, answered, reply_context)
+        operation::to_response(request, answered, reply_context)
             .inspect_err(|refusal| self.notice_moved_keys(request, group, refusal))
     }
 
@@ -358,14 +358,14 @@ impl Api {
                 NodeError::Rejected(Rejection::NotLeader { leader }),
                 ServedBy::Member | ServedBy::Here,
             ) => Refusal::without_state(leader),
-            _ => Refusal::from_node(operation::access(request), error),
+            _ => Refusal::from_node(operation::access_kind(request), error),
         }
     }
 
     fn notice_moved_keys(&self, request: &AnyRequest, group: GroupId, refusal: &Refusal) {
         if refusal.kind == ErrorKind::WrongGroup {
             self.config.shards.mark_stale();
-            self.frozen_keys.refused(request, group);
+            self.frozen_keys.record_refusal(request, group);
         }
     }
 
@@ -397,12 +397,12 @@ impl Api {
                 reserved = Some(account.reserve(bytes, budget.last_attempt).await?);
             }
             // Looked up for each attempt, because keys may move to another group.
-            let group = operation::group(&request, &self.shards())?;
+            let group = operation::group_of(&request, &self.shards())?;
             let attempt = self.attempt(&request, group, deadline, account, reserved);
             let refusal = match tokio::time::timeout_at(deadline.into(), attempt).await {
                 Ok(Ok(response)) => return Ok(response),
                 Ok(Err(refusal)) => refusal,
-                Err(_) => Refusal::timeout(operation::access(&request)),
+                Err(_) => Refusal::timeout(operation::access_kind(&request)),
             };
             needed = refusal.needed_room();
             if needed.is_some() {
@@ -430,14 +430,14 @@ impl Api {
         account: &Account,
         reserved: Option<Charge>,
     ) -> Result<(AnyResponse, Charge), Refusal> {
-        let response = match self.route(request, group, self.leaders.replica(group)) {
+        let response = match self.route(request, group, self.leaders.local_leadership(group)) {
             Route::Here => {
-                let ask = operation::ask(request, &self.config)?;
+                let ask = operation::to_node_request(request, &self.config)?;
                 let counted = answers::ask(&self.node, (group, ask), account, reserved).await;
                 let counted = counted.map_err(|error| Self::refusal_of(request, error))?;
                 let (answered, charge) =
-                    counted.map_err(|bytes| operation::unread(request, bytes))?;
-                return Ok((self.reply(request, group, Ok(answered))?, charge));
+                    counted.map_err(|bytes| operation::dropped_reply_error(request, bytes))?;
+                return Ok((self.translate_answer(request, group, Ok(answered))?, charge));
             }
             Route::Leader(leader) => {
                 let result = self.forward(request, leader, deadline).await;
@@ -451,7 +451,7 @@ impl Api {
         };
         let size = size_of_response(&response);
         let charge = account.admit(size, reserved);
-        Ok((response, charge.ok_or_else(|| operation::unread(request, size.1))?))
+        Ok((response, charge.ok_or_else(|| operation::dropped_reply_error(request, size.1))?))
     }
 
     /// Performs a request that needs all groups.
@@ -474,14 +474,14 @@ impl Api {
         leader: NodeId,
         deadline: Instant,
     ) -> Result<AnyResponse, Refusal> {
-        let Some(pipeline) = self.forwarding.to(leader) else {
+        let Some(pipeline) = self.forwarding.pipeline_to(leader) else {
             return Err(Refusal::leader_unreachable(leader));
         };
         let left = deadline.saturating_duration_since(Instant::now());
         match pipeline.call(operation::for_forwarding(request.clone()), left).await {
             Ok(AnyResponse::Error(error)) => Err(Refusal::from_leader(error)),
             Ok(response) => Ok(response),
-            Err(cut) => Err(Refusal::from_cut(operation::access(request), leader, &cut)),
+            Err(cut) => Err(Refusal::from_cut(operation::access_kind(request), leader, &cut)),
         }
     }
 }

@@ -122,11 +122,11 @@ impl Shared {
 
 impl Account {
     fn bytes(&self) -> usize {
-        self.connection.as_ref().map_or(0, |it| it.unread().bytes.load(Relaxed))
+        self.connection.as_ref().map_or(0, |it| it.unread_replies().bytes.load(Relaxed))
     }
 
     /// The account for replies without a deadline, which leave the last reserve of memory to requests.
-    pub(super) fn patient(&self) -> Account {
+    pub(super) fn without_deadline(&self) -> Account {
         Account { is_patient: true, ..self.clone() }
     }
 
@@ -156,7 +156,7 @@ impl Account {
     /// May a stream make its next frame? Always if its client has read the earlier ones, because
     /// answers are freed only by being sent.
     pub(super) fn may_send(&self) -> bool {
-        self.connection.as_ref().is_none_or(|it| it.unread().frames.load(Relaxed) == 0)
+        self.connection.as_ref().is_none_or(|it| it.unread_replies().frames.load(Relaxed) == 0)
             || self.has_room(Access::Read, 0)
     }
 
@@ -175,13 +175,13 @@ impl Account {
         let bytes = bytes + ANSWER_OVERHEAD_BYTES;
         self.node.bytes.fetch_add(bytes, Relaxed);
         if let Some(connection) = &self.connection {
-            connection.unread().bytes.fetch_add(bytes, Relaxed);
+            connection.unread_replies().bytes.fetch_add(bytes, Relaxed);
         }
         Charge { account: self.clone(), bytes }
     }
 
     /// Returns when there is room for a read of this size.
-    pub(super) async fn room(&self, bytes: usize) {
+    pub(super) async fn wait_for_room(&self, bytes: usize) {
         let mut pause = Duration::from_millis(2);
         while !self.has_room(Access::Read, bytes) {
             tokio::time::sleep(pause).await;
@@ -193,18 +193,18 @@ impl Account {
     pub(super) async fn reserve(&self, bytes: usize, until: Instant) -> Result<Charge, Refusal> {
         if let Ok(_place) = self.node.waiting.try_acquire()
             && Instant::now() < until
-            && tokio::time::timeout_at(until.into(), self.room(bytes)).await.is_ok()
+            && tokio::time::timeout_at(until.into(), self.wait_for_room(bytes)).await.is_ok()
         {
             return Ok(self.charge(bytes));
         }
-        Err(Refusal::unread(Access::Read, bytes))
+        Err(Refusal::reply_dropped(Access::Read, bytes))
     }
 
     /// Wraps the bytes so that they are counted until the connection has written them.
     pub(super) fn send(&self, data: Bytes) -> Bytes {
         let Some(connection) = &self.connection else { return data };
         let charge = self.charge(data.len() + FRAME_OVERHEAD_BYTES);
-        connection.unread().frames.fetch_add(1, Relaxed);
+        connection.unread_replies().frames.fetch_add(1, Relaxed);
         let share = (self.bytes() as f64 / CONNECTION_BYTES_MAX as f64).min(1.0);
         let mut frames = self.node.frames();
         frames.last_id += 1;
@@ -223,7 +223,7 @@ impl Account {
         if self.has_room(access, data.len()) {
             Ok(self.send(data))
         } else {
-            Err(Refusal::unread(access, data.len()).into_status(None))
+            Err(Refusal::reply_dropped(access, data.len()).into_status(None))
         }
     }
 }
@@ -232,7 +232,7 @@ impl Drop for Charge {
     fn drop(&mut self) {
         self.account.node.bytes.fetch_sub(self.bytes, Relaxed);
         if let Some(connection) = &self.account.connection {
-            connection.unread().bytes.fetch_sub(self.bytes, Relaxed);
+            connection.unread_replies().bytes.fetch_sub(self.bytes, Relaxed);
         }
     }
 }
@@ -248,7 +248,7 @@ impl Drop for Frame {
         let Account { node, connection, .. } = &self.charge.account;
         node.frames().by_due.remove(&self.due);
         if let Some(connection) = connection {
-            connection.unread().frames.fetch_sub(1, Relaxed);
+            connection.unread_replies().frames.fetch_sub(1, Relaxed);
         }
     }
 }

@@ -67,7 +67,8 @@ pub(super) async fn start(
     wait_for_leader(api, group).await?;
     let watch = api.node.watch(group, range, request.start_revision);
     let watch = watch.map_err(|error| refusal(api, group, error))?;
-    let first = reply(api, group, WatchBatch { revision: watch.reported(), events: Vec::new() })?;
+    let first =
+        reply(api, group, WatchBatch { revision: watch.reported_revision(), events: Vec::new() })?;
     api.config.metrics.watchers.increment();
     let watch = OpenWatch { api: api.clone(), group, watch, account, _permit: permit };
     let api = api.clone();
@@ -112,9 +113,12 @@ async fn wait_for_leader(api: &Api, group: GroupId) -> Result<(), Refusal> {
             None => return Err(refusal(api, group, WatchError::NotHosted)),
             Some(replica) if replica.removed => {
                 let message = format!("this node was removed from group {}", group.0);
-                return Err(Refusal { message, ..Refusal::not_leader(api.leaders.member(group)) });
+                return Err(Refusal {
+                    message,
+                    ..Refusal::not_leader(api.leaders.node_to_ask(group))
+                });
             }
-            Some(replica) if api.node.repairs(group).own == Some(Lack::State) => {
+            Some(replica) if api.node.repair_status(group).own == Some(Lack::State) => {
                 return Err(Refusal::without_state(replica.leader));
             }
             Some(replica) if api.node.leader_while_stuck(group).is_some() => {
@@ -136,17 +140,17 @@ impl OpenWatch {
     async fn next(&mut self) -> Result<WatchResponse, Refusal> {
         let OpenWatch { api, group, watch, account, .. } = self;
         loop {
-            let from = watch.reported() + 1;
+            let from = watch.reported_revision() + 1;
             let batch = match tokio::time::timeout(PROGRESS_INTERVAL, watch.next()).await {
                 Ok(Ok(batch)) => batch,
                 Ok(Err(WatchError::Compacted { first_revision }))
                     if api.layers.watch_skips_gap() =>
                 {
                     watch.skip_to(first_revision);
-                    WatchBatch { revision: watch.reported(), events: Vec::new() }
+                    WatchBatch { revision: watch.reported_revision(), events: Vec::new() }
                 }
                 Ok(Err(error)) => return Err(refusal(api, *group, error)),
-                Err(_) => WatchBatch { revision: watch.reported(), events: Vec::new() },
+                Err(_) => WatchBatch { revision: watch.reported_revision(), events: Vec::new() },
             };
             let reply = reply(api, *group, batch)?;
             let bytes = reply.encoded_len();
@@ -156,16 +160,16 @@ impl OpenWatch {
             // The reply would keep values in memory that the ring has given up.
             drop(reply);
             watch.skip_to(from);
-            account.room(bytes).await;
+            account.wait_for_room(bytes).await;
         }
     }
 }
 
 fn refusal(api: &Api, group: GroupId, error: WatchError) -> Refusal {
     match error {
-        WatchError::NotHosted => Refusal::not_leader(api.leaders.member(group)),
+        WatchError::NotHosted => Refusal::not_leader(api.leaders.node_to_ask(group)),
         WatchError::Compacted { first_revision } => Refusal::compacted(first_revision),
-        WatchError::Scattered { revision } => Refusal::scattered(revision, error.to_string()),
+        WatchError::Scattered { revision } => Refusal::spans_groups(revision, error.to_string()),
         WatchError::Stopping => Refusal::definite(ErrorKind::Stopping, error.to_string()),
     }
 }

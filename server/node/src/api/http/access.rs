@@ -40,7 +40,7 @@ fn admit<K, A>(gateway: &Gateway<K, A>, request: &Request) -> Result<Caller, Fai
         let message = "this request needs a client certificate".to_owned();
         return Err(Failure::of_kind(ErrorKind::Unauthenticated, message));
     }
-    let own = || [config.directory.http(config.node), config.directory.client(config.node)];
+    let own = || [config.directory.http_address(config.node), config.directory.client(config.node)];
     if !config.has_tls
         && !config.guard.has_tokens()
         && !route.is_public()

@@ -24,7 +24,7 @@ use super::reply::Failure;
 use super::{access, kv, overflow};
 use crate::api::grpc::{Api, LargeRequests, Unread};
 use crate::api::readiness::Readiness;
-use crate::metrics::{Metrics, Operation, classic_text, exposition};
+use crate::metrics::{Metrics, Operation, classic_text, render_metrics};
 use crate::security::{Caller, ConnectionHandle, Guard};
 use crate::transport::Directory;
 
@@ -71,7 +71,7 @@ impl<K: Kv, A: Admin> Gateway<K, A> {
     }
 
     /// Shares the limits of `api` for large bodies and unread replies.
-    pub(crate) fn admitting(self, api: &Api) -> Gateway<K, A> {
+    pub(crate) fn with_admission(self, api: &Api) -> Gateway<K, A> {
         let (large_requests, unread) = (Some(api.large_requests.clone()), api.unread.clone());
         Gateway { large_requests, unread, ..self }
     }
@@ -105,7 +105,7 @@ impl<K: Kv, A: Admin> Gateway<K, A> {
     }
 
     /// Performs a client's operation, and updates its metrics.
-    pub(super) async fn operate(
+    pub(super) async fn run_operation(
         &self,
         operation: Operation,
         uri: &Uri,
@@ -124,8 +124,8 @@ impl<K: Kv, A: Admin> Gateway<K, A> {
         let measured = self.config.metrics.group(0);
         measured.operation(operation, started.elapsed());
         result.unwrap_or_else(|failure| {
-            measured.failure(operation);
-            if let Some(limit) = failure.limit() {
+            measured.record_failure(operation);
+            if let Some(limit) = failure.exceeded_limit() {
                 self.config.metrics.limit_hit(limit);
             }
             self.redirect(&failure, uri).unwrap_or_else(|| failure.into_response())
@@ -139,7 +139,7 @@ impl<K: Kv, A: Admin> Gateway<K, A> {
         if !self.wants_redirect(&query) {
             return None;
         }
-        let address = self.config.directory.http(NodeId(failure.leader()?))?;
+        let address = self.config.directory.http_address(NodeId(failure.leader()?))?;
         let scheme = if self.config.has_tls { "https" } else { "http" };
         let location = HeaderValue::from_str(&format!("{scheme}://{address}{uri}")).ok()?;
         let headers = [(header::LOCATION, location)];
@@ -151,7 +151,7 @@ impl<K: Kv, A: Admin> Gateway<K, A> {
     }
 
     /// Makes a request of the gRPC API.
-    pub(super) fn request<T>(
+    pub(super) fn grpc_request<T>(
         &self,
         message: T,
         caller: Caller,
@@ -182,7 +182,7 @@ impl<K: Kv, A: Admin> Gateway<K, A> {
     }
 
     /// Reads the body, up to the limit.
-    pub(super) async fn body(&self, body: Body) -> Result<Bytes, Failure> {
+    pub(super) async fn read_body(&self, body: Body) -> Result<Bytes, Failure> {
         let limit = self.config.body_bytes_max;
         let announced = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
         let deadline = Instant::now() + self.config.request_timeout;
@@ -218,7 +218,7 @@ async fn count_reply(State(unread): State<Unread>, request: Request, next: Next)
 pub(super) type Shared<K, A> = State<Arc<Gateway<K, A>>>;
 
 /// The key in the path.
-pub(super) fn key(uri: &Uri) -> Result<Bytes, Failure> {
+pub(super) fn key_from_path(uri: &Uri) -> Result<Bytes, Failure> {
     decode(uri.path().strip_prefix("/v1/kv/").unwrap_or(""))
 }
 
@@ -279,7 +279,7 @@ async fn metrics<K: Kv, A: Admin>(
     let config = &gateway.config;
     let mut accepted = headers.get_all(header::ACCEPT).iter().flat_map(HeaderValue::to_str);
     let wants_open_metrics = accepted.any(|kinds| kinds.contains("application/openmetrics-text"));
-    match exposition(config.node, &config.metrics, config.readiness.groups()) {
+    match render_metrics(config.node, &config.metrics, config.readiness.groups()) {
         Ok(text) if !wants_open_metrics => {
             let kind = "text/plain; version=0.0.4; charset=utf-8";
             Ok(([(header::CONTENT_TYPE, kind)], classic_text(&text)).into_response())

@@ -15,9 +15,9 @@ use proto::kv::{
 };
 use serde_json::{Value, json};
 
-use super::gateway::{Gateway, Shared, key};
+use super::gateway::{Gateway, Shared, key_from_path};
 use super::query::{Query, after_prefix};
-use super::reply::{Failure, etag, header_json, key_value_json, raw};
+use super::reply::{Failure, etag, header_json, key_value_json, raw_value_response};
 use crate::metrics::Operation;
 use crate::security::Caller;
 
@@ -41,18 +41,19 @@ pub(super) async fn get<K: Kv, A: Admin>(
     let work = async {
         let query = Query::parse(uri.query().unwrap_or(""))?;
         let context = gateway.context(&query);
-        let message = GetRequest { context, key: key(&uri)?, mode: query.consistency.into() };
-        let answer = gateway.kv.get(gateway.request(message, caller, &query)).await;
+        let message =
+            GetRequest { context, key: key_from_path(&uri)?, mode: query.consistency.into() };
+        let answer = gateway.kv.get(gateway.grpc_request(message, caller, &query)).await;
         let answer = answer.map_err(|status| Failure::from_status(&status))?.into_inner();
         let Some(found) = answer.found else { return Err(no_such_key()) };
         if query.raw || accepts_bytes(&headers) {
-            return Ok(raw(found));
+            return Ok(raw_value_response(found));
         }
         let mut body = key_value_json(&found);
         body["header"] = header_json(answer.header);
         Ok((etag(found.revision), Json(body)).into_response())
     };
-    gateway.operate(Operation::Get, &uri, work).await
+    gateway.run_operation(Operation::Get, &uri, work).await
 }
 
 pub(super) async fn put<K: Kv, A: Admin>(
@@ -69,12 +70,12 @@ pub(super) async fn put<K: Kv, A: Admin>(
     };
     let work = async {
         let (query, condition) = condition(&headers, uri.query().unwrap_or(""))?;
-        let (key, value) = (key(&uri)?, gateway.body(body).await?);
+        let (key, value) = (key_from_path(&uri)?, gateway.read_body(body).await?);
         match condition {
             Condition::None => {
                 let (context, lease) = (gateway.context(&query), query.lease);
                 let message = PutRequest { context, key, value, lease };
-                let answer = gateway.kv.put(gateway.request(message, caller, &query)).await;
+                let answer = gateway.kv.put(gateway.grpc_request(message, caller, &query)).await;
                 let answer = answer.map_err(|status| Failure::from_status(&status))?.into_inner();
                 Ok(written(answer.header, answer.previous, Written::Put))
             }
@@ -84,7 +85,7 @@ pub(super) async fn put<K: Kv, A: Admin>(
                 }
                 let context = gateway.context(&query);
                 let message = CompareAndSetRequest { context, key, expected, value };
-                let request = gateway.request(message, caller, &query);
+                let request = gateway.grpc_request(message, caller, &query);
                 let answer = gateway.kv.compare_and_set(request).await;
                 let answer = answer.map_err(|status| Failure::from_status(&status))?.into_inner();
                 if !answer.swapped {
@@ -99,7 +100,7 @@ pub(super) async fn put<K: Kv, A: Admin>(
             }
         }
     };
-    gateway.operate(operation, &uri, work).await
+    gateway.run_operation(operation, &uri, work).await
 }
 
 pub(super) async fn delete<K: Kv, A: Admin>(
@@ -111,11 +112,11 @@ pub(super) async fn delete<K: Kv, A: Admin>(
     let Parts { uri, headers, .. } = request.into_parts().0;
     let work = async {
         let (query, condition) = condition(&headers, uri.query().unwrap_or(""))?;
-        let key = key(&uri)?;
+        let key = key_from_path(&uri)?;
         match condition {
             Condition::None => {
                 let message = DeleteRequest { context: gateway.context(&query), key };
-                let answer = gateway.kv.delete(gateway.request(message, caller, &query)).await;
+                let answer = gateway.kv.delete(gateway.grpc_request(message, caller, &query)).await;
                 let answer = answer.map_err(|status| Failure::from_status(&status))?.into_inner();
                 Ok(written(answer.header, answer.previous, Written::Deleted))
             }
@@ -128,7 +129,7 @@ pub(super) async fn delete<K: Kv, A: Admin>(
             )),
         }
     };
-    gateway.operate(Operation::Delete, &uri, work).await
+    gateway.run_operation(Operation::Delete, &uri, work).await
 }
 
 pub(super) async fn list<K: Kv, A: Admin>(
@@ -147,14 +148,14 @@ pub(super) async fn list<K: Kv, A: Admin>(
             limit: query.limit,
             mode: query.consistency.into(),
         };
-        let answer = gateway.kv.scan(gateway.request(message, caller, &query)).await;
+        let answer = gateway.kv.scan(gateway.grpc_request(message, caller, &query)).await;
         let answer = answer.map_err(|status| Failure::from_status(&status))?.into_inner();
         let found: Vec<Value> = answer.found.iter().map(key_value_json).collect();
         let body =
             json!({ "found": found, "more": answer.more, "header": header_json(answer.header) });
         Ok(Json(body).into_response())
     };
-    gateway.operate(Operation::Scan, &uri, work).await
+    gateway.run_operation(Operation::Scan, &uri, work).await
 }
 
 /// The keys with the query's `prefix` that follow its `after`.
@@ -190,7 +191,7 @@ async fn transact<K: Kv, A: Admin>(
         then: vec![TxnOperation { operation: Some(operation) }],
         otherwise: Vec::new(),
     };
-    let answer = gateway.kv.txn(gateway.request(message, caller, query)).await;
+    let answer = gateway.kv.txn(gateway.grpc_request(message, caller, query)).await;
     let answer = answer.map_err(|status| Failure::from_status(&status))?.into_inner();
     if !answer.held {
         return Err(precondition_failed());

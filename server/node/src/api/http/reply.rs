@@ -83,7 +83,7 @@ impl Failure {
     }
 
     /// The limit that was exceeded, if any.
-    pub(super) fn limit(&self) -> Option<&str> {
+    pub(super) fn exceeded_limit(&self) -> Option<&str> {
         Some(self.detail.limit.as_str()).filter(|limit| !limit.is_empty())
     }
 }
@@ -162,7 +162,7 @@ pub(super) fn etag(revision: u64) -> HeaderMap {
 }
 
 /// A value as the body, and the key's other fields as headers.
-pub(super) fn raw(found: KeyValue) -> Response {
+pub(super) fn raw_value_response(found: KeyValue) -> Response {
     let number = |name: &'static str, number: u64| {
         (HeaderName::from_static(name), HeaderValue::from(number))
     };

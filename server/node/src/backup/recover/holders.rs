@@ -81,7 +81,7 @@ impl<'a> KeyHolders<'a> {
     }
 
     /// Describes the groups that are missing, or that have missed a step which another one has made.
-    pub(super) fn gaps(&self) -> Vec<String> {
+    pub(super) fn describe_gaps(&self) -> Vec<String> {
         let groups: BTreeSet<GroupId> =
             self.shards.groups().chain(self.served.keys().copied()).collect();
         let gap = |group: GroupId| {

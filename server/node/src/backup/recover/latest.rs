@@ -85,7 +85,7 @@ impl<'a> SurvivingCopies<'a> {
         let mut damage = Vec::new();
         for survivor in survivors {
             survivor.node.check_identity(group)?;
-            let directories = survivor.states(group)?;
+            let directories = survivor.state_directories(group)?;
             if directories.is_empty() && survivor.log.extent(group).0.index.0 > 0 {
                 damage.push(damaged(&survivor.node.state_path(group), "the state is missing"));
             }
@@ -108,8 +108,9 @@ impl<'a> SurvivingCopies<'a> {
             }
         }
         states.sort_by_key(|state| Reverse(state.applied.index));
-        let logs = Logs::new(survivors.iter().flat_map(|survivor| survivor.parts(group)).collect());
-        let end = logs.end(states.first().map(|state| state.applied).unwrap_or_default());
+        let logs =
+            Logs::new(survivors.iter().flat_map(|survivor| survivor.log_parts(group)).collect());
+        let end = logs.end_position(states.first().map(|state| state.applied).unwrap_or_default());
         let gaps =
             survivors.iter().flat_map(|survivor| losses_after(survivor, group, end)).collect();
         Ok(SurvivingCopies {
@@ -148,7 +149,7 @@ impl<'a> SurvivingCopies<'a> {
     fn continue_intact(&mut self, scratch: &Path) -> Result<Option<Latest>, BackupError> {
         for state in self.states.iter().map(Some).chain([None]) {
             let applied = state.map(|state| state.applied).unwrap_or_default();
-            let route = self.logs.route(applied, self.end);
+            let route = self.logs.entries_between(applied, self.end);
             if !route.gaps.is_empty() {
                 continue;
             }
@@ -172,7 +173,7 @@ impl<'a> SurvivingCopies<'a> {
         let earlier_gaps = self.gaps.len();
         let (layers, lost) = self.choose_layers()?;
         let newest = layers.first().map(|layer| layer.applied).unwrap_or_default();
-        let last_route = self.logs.route(newest, self.end);
+        let last_route = self.logs.entries_between(newest, self.end);
         last_route.gaps.iter().for_each(|gap| self.note(gap));
         let complete_up_to = last_route.gaps.first().map_or(self.end.index, |gap| gap.after);
         let mut loose = self.loose_tables(&lost, complete_up_to, &scratch.with_extension("tables"));
@@ -191,7 +192,8 @@ impl<'a> SurvivingCopies<'a> {
         let oldest = layers.last().filter(|_| lost.is_empty());
         let mut at = oldest.map(|layer| layer.applied).unwrap_or_default();
         for Layer { files, applied, holes } in layers.iter().rev() {
-            loose_keys += follow(&mut rebuild, &self.logs.route(at, *applied), &mut loose)?;
+            loose_keys +=
+                follow(&mut rebuild, &self.logs.entries_between(at, *applied), &mut loose)?;
             rebuild.replace(files, holes)?;
             at = *applied;
         }
@@ -230,7 +232,7 @@ impl<'a> SurvivingCopies<'a> {
             if lost.is_empty() {
                 break;
             }
-            let holes = DamagedState::open(files)?.holes()?;
+            let holes = DamagedState::open(files)?.unreadable_ranges()?;
             let gained = RecordRange::intersection(&lost, &RecordRange::complement(&holes));
             if layers.first().is_some_and(|newest| newest.applied != *applied) {
                 notes.extend(gained.iter().map(|range| {
@@ -296,7 +298,7 @@ impl<'a> SurvivingCopies<'a> {
             .filter(|tables| {
                 tables.last_entry > complete_up_to && self.unplaced.contains(&tables.files)
             })
-            .filter_map(|tables| DamagedState::open(&tables.files).ok()?.holes().ok())
+            .filter_map(|tables| DamagedState::open(&tables.files).ok()?.unreadable_ranges().ok())
             .reduce(|one, other| RecordRange::intersection(&one, &other));
         for range in holes.unwrap_or_default() {
             self.note(format!("a damaged state has no intact copy of {range}"));
@@ -327,8 +329,9 @@ impl<'a> SurvivingCopies<'a> {
     /// The name of a survivor that has the last entry.
     fn source(&self) -> String {
         let state = self.states.iter().find(|state| state.applied == self.end);
-        let has_end =
-            |survivor: &&Survivor| survivor.parts(self.group).any(|part| part.last() == self.end);
+        let has_end = |survivor: &&Survivor| {
+            survivor.log_parts(self.group).any(|part| part.end_position() == self.end)
+        };
         let source = state.map(|state| state.survivor).or(self.survivors.iter().find(has_end));
         source.map_or("the tables of a damaged state".to_owned(), Survivor::name)
     }
@@ -366,11 +369,13 @@ fn merge_before(
 /// Describes the evidence, in a survivor's log, of entries after `end`.
 fn losses_after(survivor: &Survivor, group: GroupId, end: LogPosition) -> Vec<String> {
     let log = format!("the log of group {} on {}", group.0, survivor.name());
-    let ahead =
-        survivor.parts(group).map(|part| part.last()).filter(|last| last.recency() > end.recency());
+    let ahead = survivor
+        .log_parts(group)
+        .map(|part| part.end_position())
+        .filter(|last| last.election_order_key() > end.election_order_key());
     let ahead =
         ahead.map(|last| format!("{log} goes up to entry {}, but contradicts a state", last.index));
-    let mark = survivor.log.repair(group).filter(|mark| !mark.is_covered_by(end));
+    let mark = survivor.log.repair_mark(group).filter(|mark| !mark.is_covered_by(end));
     let lost = mark.map(|mark| match mark.cause {
         Cause::Damage => format!("{log} has lost its last entries"),
         Cause::Doubt => format!("{log} may have lost its last entries"),

@@ -84,8 +84,8 @@ impl Rebuild {
 
     /// Counts all entries up to `index` as applied.
     pub(super) fn skip_to(&mut self, index: LogIndex) -> Result<(), BackupError> {
-        if index > self.machine.applied().index {
-            let applied = LogPosition { index, ..self.machine.applied() };
+        if index > self.machine.last_applied().index {
+            let applied = LogPosition { index, ..self.machine.last_applied() };
             self.machine.store_mut().write(Changes { applied, ..Changes::default() })?;
         }
         Ok(())
@@ -99,7 +99,7 @@ impl Rebuild {
     ) -> Result<(), BackupError> {
         let source = DamagedState::open(files)?;
         let readable = RecordRange::complement(holes);
-        Ok(self.machine.switch(|state| state.replace_records(&source, &readable))?)
+        Ok(self.machine.switch_state(|state| state.replace_records(&source, &readable))?)
     }
 
     /// Adds the newer keys that the state in `files` has in these ranges, and returns their number.
@@ -111,7 +111,7 @@ impl Rebuild {
         let source = DamagedState::open(files)?;
         let mut keys = 0;
         self.machine
-            .switch(|state| state.merge_records(&source, ranges).map(|count| keys = count))?;
+            .switch_state(|state| state.merge_records(&source, ranges).map(|count| keys = count))?;
         Ok(keys)
     }
 

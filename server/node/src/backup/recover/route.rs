@@ -59,13 +59,13 @@ impl<'a> Logs<'a> {
     }
 
     /// The end of the most recent part that may continue a state, or the position of that state.
-    pub(super) fn end(&self, applied: LogPosition) -> LogPosition {
-        let ends = self.continuing(applied).map(LogPart::last);
-        ends.max_by_key(|end| end.recency()).unwrap_or(applied)
+    pub(super) fn end_position(&self, applied: LogPosition) -> LogPosition {
+        let ends = self.continuing(applied).map(LogPart::end_position);
+        ends.max_by_key(|end| end.election_order_key()).unwrap_or(applied)
     }
 
     /// The entries after a state at `from`, up to `to`.
-    pub(super) fn route(&self, from: LogPosition, to: LogPosition) -> Route<'a> {
+    pub(super) fn entries_between(&self, from: LogPosition, to: LogPosition) -> Route<'a> {
         let mut route = Route::default();
         let mut until = to;
         let mut is_known = true;
@@ -97,8 +97,8 @@ impl<'a> Logs<'a> {
     /// The parts that go beyond a state and do not contradict it. Applied entries are committed.
     fn continuing(&self, applied: LogPosition) -> impl Iterator<Item = &LogPart<'a>> {
         self.0.iter().filter(move |part| {
-            part.last().index > applied.index
-                && part.last().term >= applied.term
+            part.end_position().index > applied.index
+                && part.end_position().term >= applied.term
                 && part.position(applied.index).is_none_or(|found| found == applied)
         })
     }
@@ -106,14 +106,14 @@ impl<'a> Logs<'a> {
     /// The most recent entry after `from` whose index and term are within `limit`, or else `from`.
     fn latest_between(&self, from: LogPosition, limit: LogPosition) -> LogPosition {
         let latest_of = |part: &LogPart<'_>| {
-            let indices =
-                part.base.index.max(from.index).0 + 1..=part.last().index.min(limit.index).0;
+            let indices = part.base.index.max(from.index).0 + 1
+                ..=part.end_position().index.min(limit.index).0;
             let mut entries = indices.rev().filter_map(|index| part.position(LogIndex(index)));
             entries.find(|entry| (from.term..=limit.term).contains(&entry.term))
         };
         self.continuing(from)
             .filter_map(latest_of)
-            .max_by_key(|entry| entry.recency())
+            .max_by_key(|entry| entry.election_order_key())
             .unwrap_or(from)
     }
 }

@@ -65,7 +65,7 @@ impl Survivor {
         };
         let (log, log_error) = match node.log() {
             Ok(log) => (log, None),
-            Err(error) => (InspectedLog::open_fragments(&node.data.log()), Some(error)),
+            Err(error) => (InspectedLog::open_fragments(&node.data.log_path()), Some(error)),
         };
         Ok(Survivor { node, meta_error, cluster, log, log_error })
     }
@@ -80,7 +80,7 @@ impl Survivor {
 
     /// The groups of which it has a log or a state.
     pub(super) fn groups(&self) -> BTreeSet<GroupId> {
-        let states = subdirectories(&self.node.data.state());
+        let states = subdirectories(&self.node.data.state_path());
         let number = |path: &PathBuf| path.file_name()?.to_str()?.parse().ok();
         let logs = match self.log_error {
             None => self.log.groups(),
@@ -90,13 +90,13 @@ impl Survivor {
     }
 
     /// Its log of a group, and the fragments in its damaged files.
-    pub(super) fn parts(&self, group: GroupId) -> impl Iterator<Item = LogPart<'_>> {
+    pub(super) fn log_parts(&self, group: GroupId) -> impl Iterator<Item = LogPart<'_>> {
         self.log.log(group).into_iter().chain(self.log.fragments(group))
     }
 
     /// The RocksDB directories of a group: its state and its snapshots, also those that were set
     /// aside. They are searched for, because the file that names the state may be damaged.
-    pub(super) fn states(&self, group: GroupId) -> Result<Vec<PathBuf>, BackupError> {
+    pub(super) fn state_directories(&self, group: GroupId) -> Result<Vec<PathBuf>, BackupError> {
         let mut found = Vec::new();
         let mut level = vec![self.node.state_path(group)];
         level.extend(self.node.states_aside(group)?);
@@ -112,12 +112,12 @@ impl Survivor {
     /// Describes the loss if the log lacks an unknown number of a group's entries, but has no repair mark.
     pub(super) fn unmarked_loss(&self, group: GroupId) -> Option<String> {
         let log = &self.log;
-        if self.log_error.is_some() || log.repair(group).is_some() {
+        if self.log_error.is_some() || log.repair_mark(group).is_some() {
             return None;
         }
         let path = self.node.state_path(group);
         let has_lost = if log.log(group).is_none() {
-            self.states(group).is_ok_and(|states| !states.is_empty())
+            self.state_directories(group).is_ok_and(|states| !states.is_empty())
         } else {
             let directory = RocksdbStateStore::inspect_directory(&path).ok()?;
             let applied = RocksdbStateStore::open_read_only(&directory.state()).ok()?.applied();

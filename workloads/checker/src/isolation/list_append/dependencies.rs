@@ -80,7 +80,7 @@ pub(in crate::isolation) fn dependencies(
     late_readers.dedup();
     for group in late_readers.chunk_by(|one, other| one.0 == other.0) {
         let readers: Vec<u32> = group.iter().map(|&(_, reader)| reader).collect();
-        edges.miss(&readers, &unread[group[0].0 as usize]);
+        edges.add_anti_dependencies(&readers, &unread[group[0].0 as usize]);
         meter.step(|| edges.list.len() * 16)?;
     }
     Ok((edges, present))

@@ -6,7 +6,7 @@ use super::versions::Versions;
 use crate::isolation::findings::Findings;
 use crate::isolation::kind::Kind;
 use crate::isolation::meter::{Meter, Stop};
-use crate::isolation::transactions::{Micro, NONE, Transactions, earlier};
+use crate::isolation::transactions::{Micro, NONE, Transactions, earlier_steps_on_key};
 use crate::isolation::words;
 
 /// Checks the reads of each committed transaction.
@@ -58,7 +58,7 @@ fn base(
     at: usize,
 ) -> Option<u32> {
     let mut read = None;
-    for step in earlier(steps, at) {
+    for step in earlier_steps_on_key(steps, at) {
         if step.write {
             return None;
         }
@@ -86,15 +86,16 @@ fn strange_elements(
         if known {
             continue;
         }
-        let key = words::plain(&transactions.keys[read.key as usize]);
-        let text = words::plain(element);
-        if let Some(writer) = value.and_then(|value| versions.writes.failed(read.key, value)) {
+        let key = words::format_unquoted(&transactions.keys[read.key as usize]);
+        let text = words::format_unquoted(element);
+        if let Some(writer) = value.and_then(|value| versions.writes.failed_writer(read.key, value))
+        {
             findings.add(Kind::G1a, || {
                 let lines = vec![
                     format!(
                         "T1 appended {text} to {key} and failed, so it must have had no effect."
                     ),
-                    format!("T2 read {key} = {}, with {text}.", words::list(list)),
+                    format!("T2 read {key} = {}, with {text}.", words::format_list(list)),
                     "So T2 saw an aborted write.".to_owned(),
                 ];
                 let of = [writer, reader];
@@ -103,7 +104,7 @@ fn strange_elements(
         } else {
             findings.add(Kind::ThinAirRead, || {
                 let lines = vec![
-                    format!("T1 read {key} = {}, with {text}.", words::list(list)),
+                    format!("T1 read {key} = {}, with {text}.", words::format_list(list)),
                     format!("No transaction ever tried to append {text} to {key}."),
                 ];
                 let of = [reader];
@@ -129,11 +130,11 @@ fn intermediate(
         return;
     }
     findings.add(Kind::G1b, || {
-        let key = words::plain(&transactions.keys[read.key as usize]);
-        let element = words::plain(&transactions.values.values[append.value as usize]);
+        let key = words::format_unquoted(&transactions.keys[read.key as usize]);
+        let element = words::format_unquoted(&transactions.values.values[append.value as usize]);
         let lines = vec![
             format!("T1 appended {element} to {key}, and then more to {key}."),
-            format!("T2 read {key} = {}, which ends with {element}.", words::list(list)),
+            format!("T2 read {key} = {}, which ends with {element}.", words::format_list(list)),
             "So T2 saw T1 half done: its first appends, but not its last one.".to_owned(),
         ];
         let of = [append.writer, reader];
@@ -174,7 +175,7 @@ fn dirty_updates(
         for (&append, element) in order.iter().zip(elements) {
             if append == NONE {
                 let value = transactions.values.find(element);
-                let failed = value.and_then(|value| versions.writes.failed(key, value));
+                let failed = value.and_then(|value| versions.writes.failed_writer(key, value));
                 dirty = failed.map(|writer| (writer, element)).or(dirty);
                 continue;
             }
@@ -184,8 +185,9 @@ fn dirty_updates(
             }
             let Some((failed, gone)) = dirty.take() else { continue };
             findings.add(Kind::DirtyUpdate, || {
-                let name = words::plain(&transactions.keys[key as usize]);
-                let (gone, element) = (words::plain(gone), words::plain(element));
+                let name = words::format_unquoted(&transactions.keys[key as usize]);
+                let (gone, element) =
+                    (words::format_unquoted(gone), words::format_unquoted(element));
                 let lines = vec![
                     format!(
                         "T1 appended {gone} to {name} and failed, so it must have had no effect."
@@ -213,10 +215,10 @@ fn lost_updates(
     for group in updates.chunk_by(|one, other| (one.0, one.1) == (other.0, other.1)) {
         let [(key, length, first), (_, _, second), ..] = *group else { continue };
         findings.add(Kind::LostUpdate, || {
-            let name = words::plain(&transactions.keys[key as usize]);
+            let name = words::format_unquoted(&transactions.keys[key as usize]);
             let base = &versions.longest[key as usize].0.elements()[..length as usize];
             let lines = vec![
-                format!("T1 and T2 both read {name} = {}.", words::list(base)),
+                format!("T1 and T2 both read {name} = {}.", words::format_list(base)),
                 format!("Both then appended to {name} and committed."),
                 format!(
                     "Whichever appended second did so to a list that it had not read, as if the \

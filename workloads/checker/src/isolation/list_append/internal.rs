@@ -7,7 +7,7 @@ use super::versions::Versions;
 use crate::isolation::findings::Findings;
 use crate::isolation::kind::Kind;
 use crate::isolation::meter::{Meter, Stop};
-use crate::isolation::transactions::{Micro, Transactions, earlier};
+use crate::isolation::transactions::{Micro, Transactions, earlier_steps_on_key};
 use crate::isolation::words;
 
 /// Checks each committed transaction separately.
@@ -32,7 +32,13 @@ pub(in crate::isolation) fn check_internal(
                 future_read(transactions, versions, transaction, *step, before, findings);
                 longest.push(before);
             } else {
-                internal(transactions, transaction, *step, earlier(steps, at), findings);
+                internal(
+                    transactions,
+                    transaction,
+                    *step,
+                    earlier_steps_on_key(steps, at),
+                    findings,
+                );
                 let list = transactions.lists[step.value as usize];
                 longest.push(if list.len() > before.len() { list } else { before });
             }
@@ -73,21 +79,22 @@ fn internal<'s>(
     }
     appended.reverse();
     findings.add(Kind::Internal, || {
-        let key = words::plain(&transactions.keys[read.key as usize]);
-        let own: Vec<String> = appended.iter().map(|element| words::plain(element)).collect();
+        let key = words::format_unquoted(&transactions.keys[read.key as usize]);
+        let own: Vec<String> =
+            appended.iter().map(|element| words::format_unquoted(element)).collect();
         let mut lines = Vec::new();
         if let Some(known) = known {
-            lines.push(format!("T1 first read {key} = {}.", words::list(known)));
+            lines.push(format!("T1 first read {key} = {}.", words::format_list(known)));
         }
         if !own.is_empty() {
             lines.push(format!("T1 itself appended {} to {key}.", own.join(", ")));
         }
-        lines.push(format!("After that T1 read {key} = {}.", words::list(list)));
+        lines.push(format!("After that T1 read {key} = {}.", words::format_list(list)));
         lines.push(match known {
             Some(known) => {
                 let mut expected = known.to_vec();
                 expected.extend(appended.iter().map(|&element| element.clone()));
-                format!("It should have read {}.", words::list(&expected))
+                format!("It should have read {}.", words::format_list(&expected))
             }
             None => format!("It should have read a list that ends with {}.", own.join(", ")),
         });
@@ -112,10 +119,13 @@ fn future_read(
         return;
     }
     findings.add(Kind::FutureRead, || {
-        let key = words::plain(&transactions.keys[append.key as usize]);
+        let key = words::format_unquoted(&transactions.keys[append.key as usize]);
         let lines = vec![
-            format!("T1 read {key} = {}.", words::list(read)),
-            format!("Only after that T1 itself appended {} to {key}.", words::plain(element)),
+            format!("T1 read {key} = {}.", words::format_list(read)),
+            format!(
+                "Only after that T1 itself appended {} to {key}.",
+                words::format_unquoted(element)
+            ),
             "No other transaction appended that element, so T1 read its own future write."
                 .to_owned(),
         ];

@@ -133,7 +133,7 @@ impl<'a> Versions<'a> {
                 if begins_with(longest.elements(), list) {
                     continue;
                 }
-                let key = words::plain(&transactions.keys[step.key as usize]);
+                let key = words::format_unquoted(&transactions.keys[step.key as usize]);
                 let mut seen = rustc_hash::FxHashSet::default();
                 let twice = list.iter().find(|&element| {
                     let value = transactions.values.find(element);
@@ -142,9 +142,9 @@ impl<'a> Versions<'a> {
                 });
                 if let Some(twice) = twice {
                     findings.add(Kind::DuplicateElements, || {
-                        let text = words::plain(twice);
+                        let text = words::format_unquoted(twice);
                         let lines = vec![
-                            format!("T1 read {key} = {}.", words::list(list)),
+                            format!("T1 read {key} = {}.", words::format_list(list)),
                             format!("The element {text} is in it more than once."),
                             format!("At most one transaction appended {text} to {key}."),
                         ];
@@ -160,13 +160,13 @@ impl<'a> Versions<'a> {
                     let of = if *other == reader { vec![reader] } else { vec![*other, reader] };
                     let second = words::label(of.len() - 1);
                     let lines = vec![
-                        format!("T1 read {key} = {}.", words::list(longest.elements())),
-                        format!("{second} read {key} = {}.", words::list(list)),
+                        format!("T1 read {key} = {}.", words::format_list(longest.elements())),
+                        format!("{second} read {key} = {}.", words::format_list(list)),
                         format!(
                             "At position {} the first list has {}, the second one {}.",
                             at + 1,
-                            words::plain(&longest.elements()[at]),
-                            words::plain(&list[at]),
+                            words::format_unquoted(&longest.elements()[at]),
+                            words::format_unquoted(&list[at]),
                         ),
                         "Lists only grow at their end, so one of two reads must be a prefix of \
                          the other: at least one of these saw a list that was rolled back."
@@ -197,18 +197,19 @@ impl<'a> Versions<'a> {
                     continue;
                 }
                 findings.add(Kind::IncompatibleOrder, || {
-                    let [early, late] = [early, late]
-                        .map(|it| words::plain(&transactions.values.values[it.value as usize]));
+                    let [early, late] = [early, late].map(|it| {
+                        words::format_unquoted(&transactions.values.values[it.value as usize])
+                    });
                     let (writer, name) =
                         (self.writes.list[first as usize].writer, &transactions.keys[key as usize]);
-                    let name = words::plain(name);
+                    let name = words::format_unquoted(name);
                     let of = if writer == *reader { vec![writer] } else { vec![writer, *reader] };
                     let lines = vec![
                         format!("T1 appended {early} to {name}, and then {late}."),
                         format!(
                             "But {} read {name} = {}, with {late} in front of {early}.",
                             words::label(of.len() - 1),
-                            words::list(longest.elements())
+                            words::format_list(longest.elements())
                         ),
                         "Lists only grow at their end, so what was appended first comes first."
                             .to_owned(),

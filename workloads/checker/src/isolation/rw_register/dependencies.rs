@@ -5,7 +5,7 @@ use history::Outcome;
 use super::sources::{Source, Sources};
 use crate::isolation::graph::{Edges, RW, WR, WW};
 use crate::isolation::meter::{Meter, Stop};
-use crate::isolation::transactions::{NONE, Transactions, earlier, external_reads};
+use crate::isolation::transactions::{NONE, Transactions, earlier_steps_on_key, external_reads};
 
 /// The certain edges, and the transactions that took effect. The version of an edge is the write
 /// that was read, or that overwrites the read value.
@@ -39,7 +39,7 @@ pub(in crate::isolation) fn dependencies(
     initial.sort_unstable();
     for group in initial.chunk_by(|one, other| one.0 == other.0) {
         let readers: Vec<u32> = group.iter().map(|&(_, reader)| reader).collect();
-        edges.miss(&readers, &writers[group[0].0 as usize]);
+        edges.add_anti_dependencies(&readers, &writers[group[0].0 as usize]);
         meter.step(|| edges.list.len() * 16)?;
     }
     Ok((edges, present))
@@ -87,7 +87,7 @@ pub(in crate::isolation) fn assumed(
         }
         for (at, step) in steps.iter().enumerate().filter(|(_, step)| step.last) {
             let Some(own) = sources.writes.find(step.key, step.value) else { continue };
-            let first = earlier(steps, at).last().filter(|first| !first.write);
+            let first = earlier_steps_on_key(steps, at).last().filter(|first| !first.write);
             if let Some(Source::Write(write)) = first.map(|it| sources.of(it.key, it.value)) {
                 upon.push((write, own));
             }
@@ -106,14 +106,14 @@ pub(in crate::isolation) fn assumed(
         let from = readers.partition_point(|&(write, _)| write < base);
         let here = readers[from..].iter().take_while(|&&(write, _)| write == base);
         let here: Vec<u32> = here.map(|&(_, reader)| reader).collect();
-        edges.miss(&here, &next);
+        edges.add_anti_dependencies(&here, &next);
         meter.step(|| edges.list.len() * 16)?;
     }
     if !linearizable_keys {
         return Ok(());
     }
     // The hubs of each key: each leads to a writer and to the next hub.
-    let hubs: Vec<u32> = writers.iter().map(|writers| edges.chain(writers)).collect();
+    let hubs: Vec<u32> = writers.iter().map(|writers| edges.add_hub_chain(writers)).collect();
     for group in readers.chunk_by(|one, other| one.0 == other.0) {
         let write = sources.writes.list[group[0].0 as usize];
         let operation = &transactions.operations[write.writer as usize];

@@ -8,7 +8,7 @@ use super::sources::{Source, Sources, value};
 use crate::isolation::findings::Findings;
 use crate::isolation::kind::Kind;
 use crate::isolation::meter::{Meter, Stop};
-use crate::isolation::transactions::{Micro, Transactions, earlier};
+use crate::isolation::transactions::{Micro, Transactions, earlier_steps_on_key};
 use crate::isolation::words;
 
 /// Checks the reads of each committed transaction.
@@ -64,7 +64,7 @@ pub(in crate::isolation) fn check_forbidden_reads(
             }
         }
         for (at, step) in steps.iter().enumerate().filter(|(_, step)| step.last) {
-            let first = earlier(steps, at).last().filter(|first| !first.write);
+            let first = earlier_steps_on_key(steps, at).last().filter(|first| !first.write);
             updates.extend(first.map(|read| (step.key, read.value, transaction)));
         }
     }
@@ -88,8 +88,8 @@ fn never_written(
     findings: &mut Findings,
 ) {
     findings.add(Kind::ThinAirRead, || {
-        let key = words::plain(&transactions.keys[read.key as usize]);
-        let text = words::plain(value(transactions, read.value));
+        let key = words::format_unquoted(&transactions.keys[read.key as usize]);
+        let text = words::format_unquoted(value(transactions, read.value));
         let mut lines = vec![
             format!("T1 read {key} = {text}."),
             format!("No transaction ever tried to write {text} to {key}."),
@@ -115,13 +115,16 @@ fn internal(
     findings: &mut Findings,
 ) {
     findings.add(Kind::Internal, || {
-        let key = words::plain(&transactions.keys[read.key as usize]);
+        let key = words::format_unquoted(&transactions.keys[read.key as usize]);
         let verb = if before.write { "wrote" } else { "read" };
         let lines = vec![
-            format!("T1 {verb} {key} = {}.", words::plain(value(transactions, before.value))),
+            format!(
+                "T1 {verb} {key} = {}.",
+                words::format_unquoted(value(transactions, before.value))
+            ),
             format!(
                 "Right after that it read {key} = {}.",
-                words::plain(value(transactions, read.value))
+                words::format_unquoted(value(transactions, read.value))
             ),
             "It should have seen the same again.".to_owned(),
         ];
@@ -132,8 +135,8 @@ fn internal(
 
 fn future(transactions: &Transactions<'_>, transaction: u32, read: Micro, findings: &mut Findings) {
     findings.add(Kind::FutureRead, || {
-        let key = words::plain(&transactions.keys[read.key as usize]);
-        let text = words::plain(value(transactions, read.value));
+        let key = words::format_unquoted(&transactions.keys[read.key as usize]);
+        let text = words::format_unquoted(value(transactions, read.value));
         let lines = vec![
             format!("T1 read {key} = {text}."),
             format!("Only after that T1 itself wrote {text} to {key}, and nobody else did."),
@@ -153,8 +156,8 @@ fn seen_from(
     findings: &mut Findings,
 ) {
     findings.add(kind, || {
-        let key = words::plain(&transactions.keys[read.key as usize]);
-        let text = words::plain(value(transactions, read.value));
+        let key = words::format_unquoted(&transactions.keys[read.key as usize]);
+        let text = words::format_unquoted(value(transactions, read.value));
         let lines = match kind {
             Kind::G1a => vec![
                 format!("T1 wrote {text} to {key} and failed, so it must have had no effect."),
@@ -180,8 +183,8 @@ fn lost(
     findings: &mut Findings,
 ) {
     findings.add(Kind::LostUpdate, || {
-        let name = words::plain(&transactions.keys[key as usize]);
-        let text = words::plain(value(transactions, seen));
+        let name = words::format_unquoted(&transactions.keys[key as usize]);
+        let text = words::format_unquoted(value(transactions, seen));
         let lines = vec![
             format!("T1 and T2 both read {name} = {text}."),
             format!("Both then wrote {name} and committed."),

@@ -57,7 +57,7 @@ impl Sources {
             Source::Ambiguous
         } else if self.initial.is_some_and(|initial| initial == Some(value)) {
             Source::Initial
-        } else if let Some(writer) = self.writes.failed(key, value) {
+        } else if let Some(writer) = self.writes.failed_writer(key, value) {
             Source::Failed(writer)
         } else if self.initial.is_none() {
             Source::Initial

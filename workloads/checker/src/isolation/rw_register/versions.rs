@@ -40,7 +40,10 @@ impl Versions {
             };
             if (key, version) == (other_key, other_version) && writer(first) != writer(second) {
                 let text = |write: u32| {
-                    words::plain(value(transactions, sources.writes.list[write as usize].value))
+                    words::format_unquoted(value(
+                        transactions,
+                        sources.writes.list[write as usize].value,
+                    ))
                 };
                 contradiction(transactions, key, [one, other], findings, |key| {
                     format!(
@@ -63,7 +66,7 @@ impl Versions {
                     format!(
                         "{key} = {} has two versions, {version} and {other_version}, although it was \
                         written once.",
-                        words::plain(text)
+                        words::format_unquoted(text)
                     )
                 });
             }
@@ -118,7 +121,7 @@ fn contradiction(
     tell: impl FnOnce(&str) -> String,
 ) {
     findings.add(Kind::IncompatibleOrder, || {
-        let name = words::plain(&transactions.keys[key as usize]);
+        let name = words::format_unquoted(&transactions.keys[key as usize]);
         let lines = vec![
             tell(&name),
             "So the versions of the database do not form a consistent order.".to_owned(),

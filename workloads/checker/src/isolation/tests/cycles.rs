@@ -9,7 +9,7 @@ use super::super::cyclic_component::{CyclicComponent, Pattern, RwEdges};
 use super::super::graph::{Edges, Graph, Kinds, PROCESS, REALTIME, RW, WR, WW};
 use super::super::kind::Class;
 use super::super::meter::Meter;
-use super::super::search::{Search, Step, follows};
+use super::super::search::{Search, Step, matches_pattern};
 use super::super::transactions::{Model, NONE, Transactions};
 use super::operation;
 use crate::linearizable::Unlimited;
@@ -75,7 +75,7 @@ fn searches_find_the_shortest_cycles_and_existence_agrees() {
         }
         let components = graph.cyclic_components(&mut meter).unwrap();
         assert_eq!(components.is_empty(), all.is_empty(), "{steps:?}");
-        let mut scratch = vec![NONE; graph.nodes() as usize];
+        let mut scratch = vec![NONE; graph.node_count() as usize];
         graphs += 1;
         for members in components {
             cyclic += 1;
@@ -93,9 +93,9 @@ fn searches_find_the_shortest_cycles_and_existence_agrees() {
                 let prefix = Pattern { free, rw_edges: RwEdges::After(WR | order) };
                 let mut search = Search::new(&component);
                 let mut find = |pattern| {
-                    let found = search.cycle(pattern, u64::MAX / 2, &mut meter).unwrap();
+                    let found = search.find_cycle(pattern, u64::MAX / 2, &mut meter).unwrap();
                     if let Some(cycle) = &found {
-                        assert!(follows(cycle, pattern), "{cycle:?}");
+                        assert!(matches_pattern(cycle, pattern), "{cycle:?}");
                         let linked = (0..cycle.len())
                             .all(|at| cycle[at].to == cycle[(at + 1) % cycle.len()].from);
                         assert!(linked, "{cycle:?}");
@@ -111,7 +111,7 @@ fn searches_find_the_shortest_cycles_and_existence_agrees() {
                 );
                 assert_eq!(
                     find(prefix),
-                    shortest(&here, |cycle| follows(cycle, prefix)),
+                    shortest(&here, |cycle| matches_pattern(cycle, prefix)),
                     "{steps:?}"
                 );
                 assert_eq!(
@@ -119,7 +119,8 @@ fn searches_find_the_shortest_cycles_and_existence_agrees() {
                     shortest(&here, |cycle| matches!(class(cycle), Class::G0 | Class::G1c)),
                     "{steps:?}"
                 );
-                let single = search.single(free, u32::MAX, u64::MAX / 2, &mut meter).unwrap();
+                let single =
+                    search.find_single_rw_cycle(free, u32::MAX, u64::MAX / 2, &mut meter).unwrap();
                 assert_eq!(
                     single.map(|cycle| cycle.len()),
                     shortest(&here, |cycle| class(cycle) == Class::GSingle),
@@ -140,7 +141,7 @@ fn hubs_lead_each_reader_to_each_other_writer_and_to_nobody_else() {
         let writers: Vec<(u32, u32)> =
             (0..20).filter(|_| rng.random_bool(0.6)).map(|writer| (writer, 100 + writer)).collect();
         let mut edges = Edges::new(20);
-        edges.miss(&readers, &writers);
+        edges.add_anti_dependencies(&readers, &writers);
         for &reader in &readers {
             // Everything reachable by one rw edge and any number of hubs after it.
             let mut reached: Vec<(u32, u32)> = Vec::new();

@@ -2,7 +2,7 @@
 
 use history::Operation;
 use synthetic::databases::{Database, Simulation, simulate};
-use synthetic::levels::{Keep, all_appends_are_read, serializable, snapshot_isolation};
+use synthetic::levels::{Keep, all_appends_are_read, is_serializable, snapshot_isolation};
 
 use super::{Level, lists, registers};
 use crate::Verdict;
@@ -89,7 +89,7 @@ const SNAPSHOTS: [(Level, Keep); 3] = [
 #[test_tiers::tier(ci)]
 fn orders_of_transactions_on_lists_agree_with_their_definition() {
     for (level, keep) in SERIAL {
-        let truth = |history: &[Operation]| serializable(history, keep);
+        let truth = |history: &[Operation]| is_serializable(history, keep);
         compare(level, small(true, 3_000, 5), lists, truth, |_| true);
     }
 }
@@ -105,7 +105,7 @@ fn snapshots_of_lists_agree_with_their_definition() {
 #[test_tiers::tier(ci)]
 fn orders_of_transactions_on_registers_agree_with_their_definition() {
     for (level, keep) in &SERIAL[..2] {
-        let (level, truth) = (*level, |history: &[Operation]| serializable(history, *keep));
+        let (level, truth) = (*level, |history: &[Operation]| is_serializable(history, *keep));
         compare(level, small(false, 3_000, 5), registers, truth, |_| true);
     }
 }
@@ -120,7 +120,7 @@ fn snapshots_of_registers_agree_with_their_definition() {
 
 #[test_tiers::tier(ci)]
 fn inferred_orders_of_registers_are_never_wrong() {
-    let truth = |history: &[Operation]| serializable(history, Keep::RealTime);
+    let truth = |history: &[Operation]| is_serializable(history, Keep::RealTime);
     compare(Level::StrictSerializable, small(false, 3_000, 5), registers, truth, |_| false);
     let truth = |history: &[Operation]| snapshot_isolation(history, Keep::RealTime);
     compare(Level::StrongSnapshotIsolation, small(false, 2_000, 4), registers, truth, |_| false);

@@ -1,7 +1,7 @@
 //! Compares the weak levels of registers with their axioms.
 
 use synthetic::databases::{Database, Simulation, simulate};
-use synthetic::levels::{Axiom, keeps};
+use synthetic::levels::{Axiom, satisfies_axiom};
 
 use super::{Level, registers};
 use crate::Verdict;
@@ -39,7 +39,7 @@ fn weak_levels_of_registers_agree_with_the_axioms(seeds: u64) {
                     .map(|it| format!("{} {:?} {}", it.process, it.outcome, it.invoked))
                     .collect()
             };
-            let holds = keeps(&history, axiom);
+            let holds = satisfies_axiom(&history, axiom);
             if holds {
                 valid += 1;
                 assert_eq!(check.verdict, Verdict::Valid, "{level:?} {:#?} {check:#?}", told());

@@ -3,7 +3,7 @@
 
 use rustc_hash::FxHashMap;
 
-use super::clocks::{Chains, Clocks, join, known};
+use super::clocks::{Chains, Clocks, join, predecessor_count};
 use super::decide::{Inference, Inferences};
 use super::local::own_writes;
 use super::reads::{INITIAL, Reads};
@@ -15,7 +15,7 @@ const BYTES_PER_QUESTION: usize = 1 << 24;
 
 /// Causal consistency: a transaction misses no write of its causal predecessors. `order` has all
 /// transactions that took effect, causes first.
-pub(super) fn causal(
+pub(super) fn check_causal(
     order: &[u32],
     reads: &Reads,
     inferences: &mut Inferences,
@@ -38,7 +38,7 @@ pub(super) fn causal(
     let mut asked = 0;
     for &reader in order {
         own_writes(reads, reader, inferences);
-        let mut clock = clocks.fresh();
+        let mut clock = clocks.zero_clock();
         for cause in causes(reads, reader) {
             let (chain, position) = place[cause as usize];
             join(&mut clock, clocks.get(cause).unwrap_or_default());
@@ -52,13 +52,15 @@ pub(super) fn causal(
             let writer_clock = if read.writer == INITIAL { None } else { clocks.get(read.writer) };
             for (chain, of_chain) in writers.of(read.key) {
                 // The last write of this key in that chain among the reader's predecessors.
-                let behind = of_chain.partition_point(|&(at, _)| at < known(&clock, *chain));
+                let behind =
+                    of_chain.partition_point(|&(at, _)| at < predecessor_count(&clock, *chain));
                 let Some(&(position, writer)) = behind.checked_sub(1).map(|at| &of_chain[at])
                 else {
                     continue;
                 };
                 // Predecessors of the version's own writer need no inference.
-                let implied = writer_clock.is_some_and(|clock| position < known(clock, *chain));
+                let implied =
+                    writer_clock.is_some_and(|clock| position < predecessor_count(clock, *chain));
                 if writer != read.writer && !implied {
                     let (key, other) = (read.key, read.writer);
                     inferences.add(Inference { reader, key, known: writer, other });
@@ -67,7 +69,7 @@ pub(super) fn causal(
             meter.step(|| inferences.bytes() + clocks.bytes() + writers.bytes())?;
         }
         let after = before(reads, reader).map(|before| place[before as usize]);
-        let here = chains.place(&clock, after, !goes_on[reader as usize]);
+        let here = chains.assign_place(&clock, after, !goes_on[reader as usize]);
         place[reader as usize] = here;
         for &key in reads.written(reader) {
             writers.add(key, here, reader);
@@ -75,10 +77,10 @@ pub(super) fn causal(
         for cause in causes(reads, reader) {
             clocks.release(cause);
         }
-        clocks.keep(reader, clock);
+        clocks.store_if_needed(reader, clock);
         if clocks.bytes() > asked + BYTES_PER_QUESTION {
             asked = clocks.bytes();
-            meter.ask(inferences.bytes() + asked + writers.bytes())?;
+            meter.check_budget(inferences.bytes() + asked + writers.bytes())?;
         }
     }
     Ok(())

@@ -8,7 +8,7 @@
 pub(super) type Clock = Vec<u32>;
 
 /// The number of predecessors in a chain.
-pub(super) fn known(clock: &[u32], chain: u32) -> u32 {
+pub(super) fn predecessor_count(clock: &[u32], chain: u32) -> u32 {
     clock.get(chain as usize).copied().unwrap_or_default()
 }
 
@@ -32,7 +32,7 @@ pub(super) struct Chains {
 impl Chains {
     /// Assigns a place (chain and position) to a transaction with this clock. `after` is the place
     /// of the previous one in its process; `last` says whether it is the last of its process.
-    pub(super) fn place(
+    pub(super) fn assign_place(
         &mut self,
         clock: &[u32],
         after: Option<(u32, u32)>,
@@ -42,7 +42,7 @@ impl Chains {
         let chain = own.map(|(chain, _)| chain).or_else(|| {
             let free = |chain: &u32| {
                 let (length, free) = self.chains[*chain as usize];
-                free && known(clock, *chain) == length
+                free && predecessor_count(clock, *chain) == length
             };
             (0..self.chains.len() as u32).find(free)
         });
@@ -73,7 +73,7 @@ impl Clocks {
     }
 
     /// A clock of zeros.
-    pub(super) fn fresh(&mut self) -> Clock {
+    pub(super) fn zero_clock(&mut self) -> Clock {
         let mut clock = self.spare.pop().unwrap_or_default();
         self.bytes -= clock.capacity() * 4;
         clock.clear();
@@ -86,7 +86,7 @@ impl Clocks {
     }
 
     /// Stores a clock, if it will be used.
-    pub(super) fn keep(&mut self, transaction: u32, clock: Clock) {
+    pub(super) fn store_if_needed(&mut self, transaction: u32, clock: Clock) {
         self.bytes += clock.capacity() * 4;
         match self.uses[transaction as usize] {
             0 => self.spare.push(clock),

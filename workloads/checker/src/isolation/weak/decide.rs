@@ -1,6 +1,6 @@
 //! Decides a weak level: infers a partial commit order, and searches for a cycle in it.
 
-use super::causal::causal;
+use super::causal::check_causal;
 use super::local::{read_atomic, read_committed};
 use super::reads::{INITIAL, Reads, Sessions};
 use crate::DependencyEdge;
@@ -12,7 +12,7 @@ use crate::isolation::kind::{Class, Kind, Variant};
 use crate::isolation::meter::{Meter, Stop};
 use crate::isolation::search::{Search, Step};
 use crate::isolation::transactions::{NONE, Transactions};
-use crate::isolation::words::{self, label, plain};
+use crate::isolation::words::{self, format_unquoted, label};
 
 /// A level that is decided in this way.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -82,7 +82,7 @@ pub(in crate::isolation) fn decide(
         Weak::Causal => {
             // A cycle of causes violates causal consistency without the need for clocks.
             if let Some(order) = causes_first(reads) {
-                causal(&order, reads, &mut inferences, meter)?;
+                check_causal(&order, reads, &mut inferences, meter)?;
             }
         }
     }
@@ -108,16 +108,16 @@ pub(in crate::isolation) fn decide(
     for (inference, number) in inferences.list.iter().zip(0..) {
         edges.add(inference.known, inference.other, WW, number);
     }
-    meter.ask(inferences.bytes() + edges.list.len() * 28)?;
+    meter.check_budget(inferences.bytes() + edges.list.len() * 28)?;
     let graph = Graph::new(transactions, edges, reads.present.clone(), false);
     let components = graph.cyclic_components(meter)?;
     let holds = components.is_empty();
-    let mut scratch = if holds { vec![] } else { vec![NONE; graph.nodes() as usize] };
+    let mut scratch = if holds { vec![] } else { vec![NONE; graph.node_count() as usize] };
     for members in components {
         let component = CyclicComponent::new(&graph, members, &mut scratch);
         let mut search = Search::new(&component);
         let pattern = Pattern { free: WW | WR | PROCESS, rw_edges: RwEdges::Never };
-        if let Some(cycle) = search.cycle(pattern, 1_000_000, meter)? {
+        if let Some(cycle) = search.find_cycle(pattern, 1_000_000, meter)? {
             tell(level.kind(), transactions, reads, &inferences, &cycle, findings);
         }
     }
@@ -159,7 +159,7 @@ fn before_the_beginning(
 ) {
     let Inference { reader, key, known, .. } = inference;
     findings.add(kind, || {
-        let name = plain(&transactions.keys[key as usize]);
+        let name = format_unquoted(&transactions.keys[key as usize]);
         let lines = if known == reader {
             vec![
                 format!("T1 wrote {name}."),
@@ -186,7 +186,7 @@ fn own_past(
     findings: &mut Findings,
 ) {
     findings.add(kind, || {
-        let name = plain(&transactions.keys[key as usize]);
+        let name = format_unquoted(&transactions.keys[key as usize]);
         let lines = vec![
             format!("T1 wrote {name} more than once."),
             format!("After that T1 read {name}, and did not see its own last write."),
@@ -231,7 +231,7 @@ fn tell(
                 PROCESS => ("process", format!("the same process ran {from} before {to}")),
                 WR => {
                     let read = reads.of(step.to)[step.version as usize];
-                    let key = plain(&transactions.keys[read.key as usize]);
+                    let key = format_unquoted(&transactions.keys[read.key as usize]);
                     keys.push(read.key);
                     ("wr", format!("{to} read {key} from {from}"))
                 }
@@ -245,8 +245,10 @@ fn tell(
                             of.len() - 1
                         }
                     };
-                    let (key, reader) =
-                        (plain(&transactions.keys[inference.key as usize]), label(reader));
+                    let (key, reader) = (
+                        format_unquoted(&transactions.keys[inference.key as usize]),
+                        label(reader),
+                    );
                     let reason = if reader == from {
                         format!("{from} wrote {key}, and after that read it from {to}")
                     } else {

@@ -4,7 +4,7 @@ use history::{Outcome, Value};
 
 use super::simulate::{Simulation, simulate};
 use super::*;
-use crate::exercised;
+use crate::check_exercised;
 
 #[test]
 fn crashed_operations_act_or_do_not() {
@@ -112,9 +112,9 @@ fn operations_that_a_register_does_not_have_are_refused() {
 #[test]
 fn a_kind_that_never_succeeded_makes_a_run_unknown() {
     let operations = parse("p0 w1 ; p1 r1 ; p2 c1:2!");
-    let check = exercised(&operations, &["read", "write"]);
+    let check = check_exercised(&operations, &["read", "write"]);
     assert_eq!((check.verdict, check.reason), (Verdict::Valid, None));
-    let check = exercised(&operations, &["read", "write", "cas"]);
+    let check = check_exercised(&operations, &["read", "write", "cas"]);
     assert_eq!(check.verdict, Verdict::Unknown);
     assert_eq!(check.reason.as_deref(), Some("no cas ever succeeded"));
 }

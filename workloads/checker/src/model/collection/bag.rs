@@ -18,7 +18,7 @@ use rustc_hash::FxHashMap;
 
 use super::discipline::Discipline;
 use super::unambiguous::{ENDLESS, FOREVER, NONE, Unambiguous, Unexplained};
-use crate::model::scatter::scatter;
+use crate::model::scatter::mix_bits;
 
 /// A bag: any element may be removed next.
 #[derive(Debug, Clone, Copy)]
@@ -55,7 +55,7 @@ impl Discipline for Bag {
     fn insert(state: &mut Contents, value: u32) {
         *state.counts.entry(value).or_default() += 1;
         state.size += 1;
-        state.hash = state.hash.wrapping_add(scatter(value));
+        state.hash = state.hash.wrapping_add(mix_bits(value));
     }
 
     fn is_next(state: &Contents, value: u32) -> bool {
@@ -70,7 +70,7 @@ impl Discipline for Bag {
             }
             state.size -= 1;
             state.owed = state.owed.min(state.size);
-            state.hash = state.hash.wrapping_sub(scatter(value));
+            state.hash = state.hash.wrapping_sub(mix_bits(value));
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::empties::chain;
+use super::empties::covering_elements;
 use super::tree::{MaxTree, MinTree};
 use super::unambiguous::{Element, FOREVER, NONE, Unambiguous, Unexplained};
 
@@ -204,7 +204,7 @@ impl<'a> Builder<'a> {
             self.next += 1;
         }
         let places = self.in_before[from] as usize..self.in_before[to] as usize;
-        let place = match self.candidates.greatest(places.start, places.end) {
+        let place = match self.candidates.range_max(places.start, places.end) {
             Some((out_by, place)) if out_by > end => place,
             Some((out_by, _)) if self.let_leave(from, to, out_by) => {
                 self.split(from, to);
@@ -235,7 +235,7 @@ impl<'a> Builder<'a> {
     /// there is none at which only loose elements are.
     fn let_leave(&mut self, from: usize, to: usize, by: u64) -> bool {
         let last = to.min(self.ends.partition_point(|&end| end < by));
-        let least = self.inside.least(from, last);
+        let least = self.inside.range_min(from, last);
         if least >= SURE {
             return false;
         }
@@ -296,7 +296,8 @@ impl<'a> Builder<'a> {
                 && element.out_from <= end
         };
         let until = |position: u32| self.history.elements[position as usize].out_from;
-        let elements = chain(self.history, start, end, is_member, until).unwrap_or_default();
+        let elements =
+            covering_elements(self.history, start, end, is_member, until).unwrap_or_default();
         Unexplained { elements, entries: Vec::new() }
     }
 

@@ -39,7 +39,7 @@ enum Change {
 ///
 /// Without deadlines, only the known removals count. With deadlines, loose elements may leave by
 /// crashed removals, and must leave by their deadline.
-pub(super) fn place(
+pub(super) fn place_empty_observations(
     history: &mut Unambiguous,
     deadlines: Option<&[(u64, u32)]>,
 ) -> Result<(), Unexplained> {
@@ -154,7 +154,7 @@ impl Slack {
         while self.due.get(self.next).is_some_and(|&(deadline, _)| deadline <= moment) {
             self.next += 1;
         }
-        self.entered <= self.removals && self.spare.least(self.next, self.due.len()) >= 0
+        self.entered <= self.removals && self.spare.range_min(self.next, self.due.len()) >= 0
     }
 }
 
@@ -178,7 +178,7 @@ fn covered(history: &Unambiguous, empty: u32, deadlines: Option<&[(u64, u32)]>) 
         element.is_solid() && (deadlines.is_none() || !element.is_loose())
     };
     let until = |element: u32| history.elements[element as usize].out_from;
-    let mut unexplained = match chain(history, empty.from, empty.by, is_solid, until) {
+    let mut unexplained = match covering_elements(history, empty.from, empty.by, is_solid, until) {
         Some(elements) => Unexplained { elements, entries: Vec::new() },
         None => {
             let loose = (0..history.elements.len() as u32).filter(|&element| {
@@ -200,7 +200,7 @@ fn covered(history: &Unambiguous, empty: u32, deadlines: Option<&[(u64, u32)]>) 
 
 /// A few elements, of which at least one is certainly inside at each moment between `from` and
 /// `by`: each from its `in_by` until `until`.
-pub(super) fn chain(
+pub(super) fn covering_elements(
     history: &Unambiguous,
     from: u64,
     by: u64,

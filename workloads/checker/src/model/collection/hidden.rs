@@ -27,14 +27,15 @@ pub(super) fn judge<D: Discipline>(entries: &[Entry<CollectionOp>]) -> Judgement
         Reading::Ambiguous => return Judgement::Unclear,
     };
     if history.hidden.is_empty() {
-        let arranged = empties::place(&mut history, None).and_then(|()| D::arrange(&history));
+        let arranged = empties::place_empty_observations(&mut history, None)
+            .and_then(|()| D::arrange(&history));
         return match arranged {
             Ok(order) => Judgement::Order(order),
             Err(core) => Judgement::Contradiction(history.positions(&core, entries)),
         };
     }
     let mut deadlines = D::deadlines(&history);
-    if let Err(core) = empties::place(&mut history, Some(&deadlines)) {
+    if let Err(core) = empties::place_empty_observations(&mut history, Some(&deadlines)) {
         return Judgement::Contradiction(history.positions(&core, entries));
     }
     assign(&mut history, &mut deadlines);
@@ -50,7 +51,8 @@ pub(super) fn judge<D: Discipline>(entries: &[Entry<CollectionOp>]) -> Judgement
     for element in history.elements.iter_mut().filter(|element| element.is_loose()) {
         element.out_from = first.max(element.in_from);
     }
-    match empties::place(&mut history, None).and_then(|()| D::arrange(&history)) {
+    match empties::place_empty_observations(&mut history, None).and_then(|()| D::arrange(&history))
+    {
         Ok(_) => Judgement::Unclear,
         Err(core) => Judgement::Contradiction(history.positions(&core, entries)),
     }

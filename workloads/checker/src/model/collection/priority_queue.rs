@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 
 use super::bag::in_time;
 use super::discipline::Discipline;
-use super::empties::chain;
+use super::empties::covering_elements;
 use super::tree::{NextFree, SuffixMin};
 use super::unambiguous::{FOREVER, NONE, Unambiguous, Unexplained};
 
@@ -114,7 +114,7 @@ impl<const GREATEST: bool> Discipline for ByPriority<GREATEST> {
             let element = &elements[position as usize];
             if element.is_loose() {
                 let later = starts.partition_point(|&(start, _)| start < element.in_by);
-                deadlines[position as usize] = greater.least(later);
+                deadlines[position as usize] = greater.min_from(later);
             } else {
                 greater.put(place[position as usize], element.out_by, position);
             }
@@ -218,7 +218,8 @@ fn stuck<const GREATEST: bool>(
         |element: u32| ByPriority::<GREATEST>::rank(history.elements[element as usize].value);
     let ruling_out = |from: u64, by: u64, bound: u32| {
         let smaller = |element: u32| rank(element) < bound && leaves[element as usize] > 0;
-        chain(history, from, by, smaller, |element| leaves[element as usize]).unwrap_or_default()
+        covering_elements(history, from, by, smaller, |element| leaves[element as usize])
+            .unwrap_or_default()
     };
     let mut unexplained = Unexplained::default();
     let mut pending = match what {

@@ -105,7 +105,7 @@ impl Discipline for Stack {
                 below.put(place, lower_element.out_by, lower);
             }
             let later = starts.partition_point(|&start| start < element.in_by);
-            deadlines[position] = below.least(later);
+            deadlines[position] = below.min_from(later);
         }
         deadlines
     }

@@ -61,7 +61,7 @@ impl MinTree {
     }
 
     /// The smallest number at `from..to`; larger than any number for an empty range.
-    pub(super) fn least(&self, from: usize, to: usize) -> i64 {
+    pub(super) fn range_min(&self, from: usize, to: usize) -> i64 {
         self.find(1, 0, self.size, from, to, i64::MIN, 0).0
     }
 
@@ -163,7 +163,7 @@ impl MaxTree {
     }
 
     /// The largest number at `from..to`, with its position.
-    pub(super) fn greatest(&self, from: usize, to: usize) -> Option<(u64, usize)> {
+    pub(super) fn range_max(&self, from: usize, to: usize) -> Option<(u64, usize)> {
         if from >= to {
             return None;
         }
@@ -211,7 +211,7 @@ impl SuffixMin {
     }
 
     /// The smallest number at `from` or after it; `u64::MAX` if there is none.
-    pub(super) fn least(&self, from: usize) -> (u64, u32) {
+    pub(super) fn min_from(&self, from: usize) -> (u64, u32) {
         let mut node = self.least.len() - 1 - from.min(self.least.len() - 1);
         let mut best = (u64::MAX, u32::MAX);
         while node > 0 {
@@ -295,15 +295,15 @@ mod tests {
                 let from = rng.random_range(0..length);
                 let to = rng.random_range(from + 1..=length);
                 let expected = numbers[from..to].iter().copied().min().unwrap();
-                assert_eq!(least.least(from, to), expected);
+                assert_eq!(least.range_min(from, to), expected);
                 let first = (from..to).find(|&at| numbers[at] <= 0);
                 assert_eq!(least.first_at_most(from, to, 0), first);
                 let last = (from..to).rev().find(|&at| numbers[at] <= 0);
                 assert_eq!(least.last_at_most(from, to, 0), last);
-                let (number, at) = greatest.greatest(from, to).unwrap();
+                let (number, at) = greatest.range_max(from, to).unwrap();
                 assert_eq!(Some(number), maxima[from..to].iter().copied().max());
                 assert!((from..to).contains(&at) && maxima[at] == number);
-                assert_eq!(Some(suffix.least(from).0), suffixes[from..].iter().copied().min());
+                assert_eq!(Some(suffix.min_from(from).0), suffixes[from..].iter().copied().min());
                 let next = (from..length).find(|&at| !covered[at]).unwrap_or(length);
                 assert_eq!(free.find(from), next);
             }

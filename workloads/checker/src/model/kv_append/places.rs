@@ -59,7 +59,7 @@ impl Places {
     }
 
     /// The node of a text that was read. None if it can be split in two ways.
-    pub(super) fn place(&mut self, text: &str) -> Option<u32> {
+    pub(super) fn place_text(&mut self, text: &str) -> Option<u32> {
         let mut ways = Vec::new();
         if let Some(rest) = text.strip_prefix(self.nodes[ROOT as usize].text.as_str()) {
             ways.push((ROOT, rest));
@@ -116,7 +116,7 @@ impl Places {
     }
 
     /// For each appended text that was read, its first node.
-    pub(super) fn seen(&self) -> FxHashMap<SmolStr, u32> {
+    pub(super) fn first_nodes_by_text(&self) -> FxHashMap<SmolStr, u32> {
         let mut seen = FxHashMap::default();
         for (node, it) in self.nodes.iter().enumerate().skip(1) {
             if it.parent != NONE {
@@ -157,19 +157,22 @@ mod tests {
         let written = ["w1", "w2"];
         let appended = ["a", "bb", "c"];
         let mut places = Places::new("", written.into_iter(), appended.into_iter()).unwrap();
-        assert_eq!(places.place(""), Some(ROOT));
-        let abb = places.place("abb").unwrap();
-        let after_write = places.place("w1c").unwrap();
+        assert_eq!(places.place_text(""), Some(ROOT));
+        let abb = places.place_text("abb").unwrap();
+        let after_write = places.place_text("w1c").unwrap();
         assert_eq!(places.text(abb), "abb");
         assert_eq!(places.text(after_write), "w1c");
-        assert_eq!(places.place("abb"), Some(abb));
-        let foreign = places.place("axx").unwrap();
+        assert_eq!(places.place_text("abb"), Some(abb));
+        let foreign = places.place_text("axx").unwrap();
         assert_eq!(places.nodes[foreign as usize].parent, NONE);
-        assert_eq!(places.seen()["bb"], abb);
+        assert_eq!(places.first_nodes_by_text()["bb"], abb);
         // The apparent prefix does not lead to a complete split.
-        assert_eq!(places.place("ca"), places.place("ca"));
-        assert_eq!(places.place("bbxx").map(|node| places.text(node)), Some("bbxx".to_owned()));
-        assert_eq!(places.seen()["bb"], abb);
+        assert_eq!(places.place_text("ca"), places.place_text("ca"));
+        assert_eq!(
+            places.place_text("bbxx").map(|node| places.text(node)),
+            Some("bbxx".to_owned())
+        );
+        assert_eq!(places.first_nodes_by_text()["bb"], abb);
     }
 
     #[test]
@@ -178,6 +181,6 @@ mod tests {
         assert!(Places::new("", none.clone(), ["a", "a"].into_iter()).is_none());
         assert!(Places::new("", ["a"].into_iter(), ["a"].into_iter()).is_none());
         let mut places = Places::new("", none, ["a", "aa"].into_iter()).unwrap();
-        assert_eq!(places.place("aa"), None);
+        assert_eq!(places.place_text("aa"), None);
     }
 }

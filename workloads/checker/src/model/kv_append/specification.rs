@@ -7,11 +7,11 @@ use history::{Operation, Outcome, Value};
 use smol_str::SmolStr;
 
 use super::places::{NONE, Places, ROOT};
-use crate::model::nearby::nearby;
+use crate::model::nearby::enumerate_prefetched;
 use crate::model::register::{blocks, conflict, simplify, support};
 use crate::model::{
     Decision, Encoded, Entry, Initial, Model, OPEN, ObjectModel, RegisterOp, RegisterState,
-    UnsuitableOperation, completion,
+    UnsuitableOperation, completion_time,
 };
 
 /// A text, with the operations of one history.
@@ -64,7 +64,7 @@ impl ObjectModel for KvAppend {
             Initial::Value(_) | Initial::Any => SmolStr::default(),
         };
         let mut entries = Vec::with_capacity(operations.len());
-        for (id, operation) in nearby(operations) {
+        for (id, operation) in enumerate_prefetched(operations) {
             let (value, is_read) = match operation.f.as_str() {
                 "read" | "scan" => (&operation.result, true),
                 "write" | "append" => (&operation.invoked, false),
@@ -74,14 +74,14 @@ impl ObjectModel for KvAppend {
                     return Err(UnsuitableOperation::function(operation, expected));
                 }
             };
-            let completed = completion(operation);
+            let completed = completion_time(operation);
             if operation.outcome == Outcome::Fail || is_read && completed == OPEN {
                 continue;
             }
             let text = match value {
                 Value::Text(text) => text.clone(),
                 Value::Null => SmolStr::default(),
-                other => return Err(UnsuitableOperation::value(operation, "a text", other)),
+                other => return Err(UnsuitableOperation::bad_value(operation, "a text", other)),
             };
             let op = match operation.f.as_str() {
                 "append" => KvAppendOp::Append(text),
@@ -140,12 +140,12 @@ fn place(initial: &str, entries: &mut [Entry<KvAppendOp>]) -> Option<Places> {
     let reads: Option<Vec<u32>> = entries
         .iter()
         .filter_map(|entry| match &entry.op {
-            KvAppendOp::Read(text) => Some(places.place(text)),
+            KvAppendOp::Read(text) => Some(places.place_text(text)),
             _ => None,
         })
         .collect();
     let mut reads = reads?.into_iter();
-    let seen = places.seen();
+    let seen = places.first_nodes_by_text();
     for entry in entries {
         entry.op = KvAppendOp::Placed(match &entry.op {
             KvAppendOp::Read(_) => RegisterOp::Read(reads.next()?),

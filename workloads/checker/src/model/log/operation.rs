@@ -51,7 +51,7 @@ pub(super) fn read(
             _ if !known => (argument, Value::Null),
             _ => {
                 let expected = "a result [argument, result], like the argument";
-                return Err(UnsuitableOperation::value(operation, expected, &operation.result));
+                return Err(UnsuitableOperation::bad_value(operation, expected, &operation.result));
             }
         },
         _ => (operation.invoked.clone(), operation.result.clone()),
@@ -63,7 +63,7 @@ pub(super) fn read(
                 (true, Some(offset)) if offset < OFFSET_MAX => Some(offset),
                 (true, _) => {
                     let expected = "the offset, as the result of append";
-                    return Err(UnsuitableOperation::value(operation, expected, &result));
+                    return Err(UnsuitableOperation::bad_value(operation, expected, &result));
                 }
             };
             Ok(Some(LogOp::Append { value: numbers.number(&argument), offset, exact: true }))
@@ -71,7 +71,7 @@ pub(super) fn read(
         "read" | "get" | "poll" | "fetch" => {
             let Some(offset) = argument.as_u64().filter(|&offset| offset < OFFSET_MAX) else {
                 let expected = "an offset, as the argument of a read or poll";
-                return Err(UnsuitableOperation::value(operation, expected, &argument));
+                return Err(UnsuitableOperation::bad_value(operation, expected, &argument));
             };
             let polls = matches!(operation.f.as_str(), "poll" | "fetch");
             Ok(match &result {
@@ -84,7 +84,7 @@ pub(super) fn read(
                 }
                 other if polls => {
                     let expected = "a list of values, as the result of a poll";
-                    return Err(UnsuitableOperation::value(operation, expected, other));
+                    return Err(UnsuitableOperation::bad_value(operation, expected, other));
                 }
                 value => Some(LogOp::Read(offset, [numbers.number(value)].into())),
             })

@@ -64,9 +64,9 @@ pub(in crate::model) fn decide(
         Err(Obstacle::Impossible(_) | Obstacle::Disorder(_)) => return Some(Decision::Impossible),
     };
     let arranged = values
-        .blocks(entries)
+        .build_blocks(entries)
         .ok()
-        .and_then(|(order, blocks)| arrange(&blocks).ok().map(|by| (order, blocks, by)));
+        .and_then(|(order, blocks)| order_blocks(&blocks).ok().map(|by| (order, blocks, by)));
     match arranged {
         Some((order, blocks, arrangement)) => {
             let mut ids = Vec::with_capacity(order.len());
@@ -213,7 +213,7 @@ impl Values {
     }
 
     /// All blocks. The error is a chain that contradicts real time.
-    pub(super) fn blocks(
+    pub(super) fn build_blocks(
         &self,
         entries: &[Entry<RegisterOp>],
     ) -> Result<(Vec<u32>, Vec<Block>), Obstacle> {
@@ -297,7 +297,7 @@ impl Values {
 
 /// An order of the blocks that respects all precedences. The error is two blocks that must precede
 /// each other.
-pub(super) fn arrange(blocks: &[Block]) -> Result<Vec<u32>, (u32, u32)> {
+pub(super) fn order_blocks(blocks: &[Block]) -> Result<Vec<u32>, (u32, u32)> {
     let sorted = |moment: fn(&Block) -> u64| {
         let mut moments: Vec<(u64, u32)> = Vec::with_capacity(blocks.len());
         moments.extend(blocks.iter().map(moment).zip(0..));

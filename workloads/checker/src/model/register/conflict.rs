@@ -1,7 +1,7 @@
 //! Finds a small set of conflicting operations, if values are unique and no order explains the
 //! history.
 
-use super::blocks::{Block, Obstacle, Values, arrange};
+use super::blocks::{Block, Obstacle, Values, order_blocks};
 use super::simplify::simplify;
 use super::{RegisterOp, RegisterState};
 use crate::model::Entry;
@@ -42,7 +42,7 @@ fn core(
     if values.presumed {
         return None;
     }
-    let core = match values.blocks(entries) {
+    let core = match values.build_blocks(entries) {
         Ok((order, blocks)) => {
             let completed = |position: &&u32| completions[**position as usize];
             let members = |it: &Block| &order[it.start as usize..it.end as usize];
@@ -59,7 +59,7 @@ fn core(
                     first(newest).into_iter().copied().chain([observer]).collect()
                 }
                 None => {
-                    let (a, b) = arrange(&blocks).err()?;
+                    let (a, b) = order_blocks(&blocks).err()?;
                     let (a, b) = (&blocks[a as usize], &blocks[b as usize]);
                     let core = [first(a), first(b), late(a, b), late(b, a)];
                     core.into_iter().flatten().copied().collect()

@@ -3,10 +3,10 @@
 use history::{Operation, Outcome, Value};
 
 use super::{blocks, simplify, support};
-use crate::model::nearby::nearby;
+use crate::model::nearby::enumerate_prefetched;
 use crate::model::{
     Decision, Encoded, Entry, Initial, Model, Numbers, OPEN, ObjectModel, UnsuitableOperation,
-    completion,
+    completion_time,
 };
 
 /// State of a register. Values are numbers that stand for JSON values.
@@ -106,9 +106,9 @@ impl ObjectModel for Register {
     ) -> Result<Encoded<Self>, UnsuitableOperation> {
         let mut register = Register::new(initial);
         let mut entries = Vec::with_capacity(operations.len());
-        for (id, operation) in nearby(operations) {
+        for (id, operation) in enumerate_prefetched(operations) {
             let op = register.op(operation)?;
-            let completed = completion(operation);
+            let completed = completion_time(operation);
             let is_moot = operation.outcome == Outcome::Fail
                 || completed == OPEN && matches!(op, RegisterOp::Read(_));
             if is_moot {

@@ -64,7 +64,7 @@ pub(super) fn read(
             Value::List(pair) if pair.len() == 2 && pair[0] == *element => match pair[1] {
                 Value::Bool(changed) => Ok(Some(changed)),
                 Value::Null => Ok(None),
-                _ => Err(UnsuitableOperation::value(
+                _ => Err(UnsuitableOperation::bad_value(
                     operation,
                     "a result [element, true or false]",
                     &operation.result,
@@ -74,7 +74,7 @@ pub(super) fn read(
             same if same == element => Ok(None),
             other => {
                 let expected = "a result such as true, or [element, true], or the element";
-                Err(UnsuitableOperation::value(operation, expected, other))
+                Err(UnsuitableOperation::bad_value(operation, expected, other))
             }
         }
     };
@@ -94,7 +94,7 @@ pub(super) fn read(
         "contains" | "member" | "has" | "exists" => match changed(element)? {
             Some(present) => Ok(Some(SetOp::Contains(numbers.number(element), present))),
             None if !known => Ok(None),
-            None => Err(UnsuitableOperation::value(
+            None => Err(UnsuitableOperation::bad_value(
                 operation,
                 "a result of contains: true or false, or [element, true or false]",
                 &operation.result,
@@ -107,7 +107,7 @@ pub(super) fn read(
                 Value::List(list) => &list[..],
                 other => {
                     let expected = "a result of read: a list of elements";
-                    return Err(UnsuitableOperation::value(operation, expected, other));
+                    return Err(UnsuitableOperation::bad_value(operation, expected, other));
                 }
             };
             let mut elements: Vec<u32> =

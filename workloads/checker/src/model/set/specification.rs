@@ -8,7 +8,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use super::{SetOp, explain, member, operation, whole};
 use crate::model::entry::entries;
 use crate::model::judgement::Judgement;
-use crate::model::scatter::scatter;
+use crate::model::scatter::mix_bits;
 use crate::model::{
     Decision, Encoded, Entry, Initial, Model, Numbers, ObjectModel, OperationLabels,
     UnsuitableOperation,
@@ -41,7 +41,7 @@ impl Members {
     fn add(&mut self, element: u32) -> bool {
         let new = self.elements.insert(element);
         if new {
-            self.hash = self.hash.wrapping_add(scatter(element));
+            self.hash = self.hash.wrapping_add(mix_bits(element));
         }
         new
     }
@@ -49,7 +49,7 @@ impl Members {
     fn remove(&mut self, element: u32) -> bool {
         let was_there = self.elements.remove(&element);
         if was_there {
-            self.hash = self.hash.wrapping_sub(scatter(element));
+            self.hash = self.hash.wrapping_sub(mix_bits(element));
         }
         was_there
     }

@@ -34,7 +34,7 @@ pub(super) fn decide(initial: VersionedRegisterState, entries: &[Entry<Op>]) -> 
 }
 
 /// A few operations that no order explains, with their sources.
-pub(super) fn conflict(
+pub(super) fn find_conflict(
     initial: VersionedRegisterState,
     entries: &[Entry<Op>],
 ) -> Option<Vec<usize>> {
@@ -52,7 +52,7 @@ pub(super) fn conflict(
 }
 
 /// For each entry the operations that may have made the revision that it read or replaced.
-pub(super) fn support(entries: &[Entry<Op>]) -> Vec<Vec<usize>> {
+pub(super) fn possible_sources(entries: &[Entry<Op>]) -> Vec<Vec<usize>> {
     let sources = Sources::new(entries);
     (0..entries.len()).map(|position| sources.of(entries, position)).collect()
 }
@@ -67,7 +67,7 @@ impl Sources {
     fn new(entries: &[Entry<Op>]) -> Self {
         let mut sources = Self { made: Vec::new(), unknown: FxHashMap::default() };
         for (position, entry) in entries.iter().enumerate() {
-            match (entry.op.writes(), entry.op.revision()) {
+            match (entry.op.written_value(), entry.op.revision()) {
                 (Some(_), Some(revision)) => sources.made.push((revision, position)),
                 (Some(value), None) => sources.unknown.entry(value).or_default().push(position),
                 (None, _) => {}
@@ -102,7 +102,8 @@ impl Sources {
             None => {
                 let mut sources: Vec<usize> = self.made.iter().map(|&(_, at)| at).collect();
                 sources.extend(unknown());
-                sources.retain(|&it| it != position && entries[it].op.writes() == Some(value));
+                sources
+                    .retain(|&it| it != position && entries[it].op.written_value() == Some(value));
                 sources
             }
         }

@@ -3,10 +3,10 @@
 use history::{Operation, Outcome, Value};
 
 use super::revisions;
-use crate::model::nearby::nearby;
+use crate::model::nearby::enumerate_prefetched;
 use crate::model::{
     Decision, Encoded, Entry, Initial, Model, Numbers, OPEN, ObjectModel, UnsuitableOperation,
-    completion,
+    completion_time,
 };
 
 /// A register with revisions, and the values of one history.
@@ -66,7 +66,7 @@ impl VersionedRegisterOp {
     }
 
     /// The value that it writes.
-    pub(super) fn writes(self) -> Option<u32> {
+    pub(super) fn written_value(self) -> Option<u32> {
         match self {
             Self::Write { value, .. } => Some(value),
             Self::Cas { new, .. } => Some(new),
@@ -110,7 +110,7 @@ impl VersionedRegister {
                 }),
                 _ => {
                     let expected = "a cas with value [null, [expected, new]]";
-                    Err(UnsuitableOperation::value(operation, expected, &operation.invoked))
+                    Err(UnsuitableOperation::bad_value(operation, expected, &operation.invoked))
                 }
             },
             _ => {
@@ -140,13 +140,13 @@ impl ObjectModel for VersionedRegister {
         };
         let mut model = VersionedRegister { values, initial };
         let mut entries = Vec::with_capacity(operations.len());
-        for (id, operation) in nearby(operations) {
+        for (id, operation) in enumerate_prefetched(operations) {
             if operation.outcome == Outcome::Fail {
                 continue;
             }
             let op = model.op(operation)?;
-            let completed = completion(operation);
-            if completed != OPEN || op.writes().is_some() {
+            let completed = completion_time(operation);
+            if completed != OPEN || op.written_value().is_some() {
                 entries.push(Entry { id, op, invoked: 2 * operation.invoke_index, completed });
             }
         }
@@ -211,11 +211,11 @@ impl Model for VersionedRegister {
     }
 
     fn conflict(&self, entries: &[Entry<VersionedRegisterOp>]) -> Option<Vec<usize>> {
-        revisions::conflict(self.initial, entries)
+        revisions::find_conflict(self.initial, entries)
     }
 
     fn support(&self, entries: &[Entry<VersionedRegisterOp>]) -> Vec<Vec<usize>> {
-        revisions::support(entries)
+        revisions::possible_sources(entries)
     }
 
     fn describe_op(&self, op: &VersionedRegisterOp) -> String {

@@ -9,7 +9,7 @@ const ACK: u8 = 0x10;
 
 fn shaper(conditions: LinkConditions) -> Shaper {
     let mut shaper = Shaper::default();
-    shaper.replace(&BTreeMap::from([(LINK, conditions)]), 7);
+    shaper.set_conditions(&BTreeMap::from([(LINK, conditions)]), 7);
     shaper
 }
 
@@ -28,7 +28,7 @@ fn number(outgoing: &Outgoing) -> u16 {
 /// and numbers.
 fn carry(shaper: &mut Shaper, frames: u16) -> Vec<(u64, u16)> {
     for at in 0..frames {
-        shaper.offer(u64::from(at) * MILLISECOND, LINK, &frame(at));
+        shaper.accept_frame(u64::from(at) * MILLISECOND, LINK, &frame(at));
     }
     let mut carried = Vec::new();
     while let Some(due) = shaper.next_due() {
@@ -69,23 +69,23 @@ fn chances_come_about_as_often_as_asked() {
 
     let mut lossy = shaper(LinkConditions { loss: chance, ..none });
     let left = carry(&mut lossy, frames).len() as u64;
-    assert!(about(lossy.carried().lost), "{:?}", lossy.carried());
-    assert_eq!(left + lossy.carried().lost, lossy.carried().packets);
+    assert!(about(lossy.packet_counters().lost), "{:?}", lossy.packet_counters());
+    assert_eq!(left + lossy.packet_counters().lost, lossy.packet_counters().packets);
 
     let mut doubling = shaper(LinkConditions { duplication: chance, ..none });
     let left = carry(&mut doubling, frames).len() as u64;
-    assert!(about(doubling.carried().duplicated));
-    assert_eq!(left, 2_000 + doubling.carried().duplicated);
+    assert!(about(doubling.packet_counters().duplicated));
+    assert_eq!(left, 2_000 + doubling.packet_counters().duplicated);
 
     let mut reordering = shaper(LinkConditions { reordering: chance, ..none });
     let carried = carry(&mut reordering, frames);
-    assert!(about(reordering.carried().reordered));
+    assert!(about(reordering.packet_counters().reordered));
     assert_eq!(carried.len(), 2_000);
     assert!(carried.windows(2).any(|pair| pair[0].1 > pair[1].1), "some are overtaken");
 
     let mut corrupting = shaper(LinkConditions { corruption: chance, ..none });
     carry(&mut corrupting, frames);
-    assert!(about(corrupting.carried().corrupted));
+    assert!(about(corrupting.packet_counters().corrupted));
 }
 
 #[test]
@@ -93,8 +93,8 @@ fn the_same_seed_gives_the_same_fate_and_links_draw_apart() {
     let conditions = LinkConditions { loss: 0.5, ..LinkConditions::NONE };
     let fate = |seed, link: Link| {
         let mut shaper = Shaper::default();
-        shaper.replace(&BTreeMap::from([(LINK, conditions), (BACK, conditions)]), seed);
-        (0..64).for_each(|number| shaper.offer(0, link, &frame(number)));
+        shaper.set_conditions(&BTreeMap::from([(LINK, conditions), (BACK, conditions)]), seed);
+        (0..64).for_each(|number| shaper.accept_frame(0, link, &frame(number)));
         std::iter::from_fn(|| shaper.take_due(0)).map(|it| number(&it)).collect::<Vec<_>>()
     };
     assert_eq!(fate(1, LINK), fate(1, LINK));
@@ -107,9 +107,9 @@ fn a_limited_rate_spaces_frames_and_its_queue_is_bounded() {
     // A frame of 100 bytes takes a millisecond.
     let mut shaper = shaper(LinkConditions { rate: Some(800_000), ..LinkConditions::NONE });
     for number in 0..1_000 {
-        shaper.offer(0, LINK, &frame(number));
+        shaper.accept_frame(0, LINK, &frame(number));
     }
-    let overflowed = shaper.carried().overflowed;
+    let overflowed = shaper.packet_counters().overflowed;
     assert!((790..=800).contains(&overflowed), "200 ms of queue: {overflowed}");
     let mut last = 0;
     while let Some(due) = shaper.next_due() {
@@ -124,21 +124,21 @@ fn what_waits_is_bounded() {
     let delay = Duration::from_secs(1);
     let mut shaper = shaper(LinkConditions { delay, ..LinkConditions::NONE });
     for _ in 0..WAITING_MAX + 10 {
-        shaper.offer(0, LINK, &frame(0));
+        shaper.accept_frame(0, LINK, &frame(0));
     }
-    assert_eq!(shaper.carried().overflowed, 10);
+    assert_eq!(shaper.packet_counters().overflowed, 10);
 }
 
 #[test]
 fn a_cut_wins_and_takes_what_waits() {
     let delay = Duration::from_millis(5);
     let mut shaper = shaper(LinkConditions { delay, ..LinkConditions::NONE });
-    shaper.offer(0, LINK, &frame(1));
+    shaper.accept_frame(0, LINK, &frame(1));
     shaper.cut(&BTreeSet::from([LINK]));
-    shaper.offer(0, LINK, &frame(2));
+    shaper.accept_frame(0, LINK, &frame(2));
     assert_eq!(shaper.next_due(), None);
     shaper.cut(&BTreeSet::new());
-    shaper.offer(0, LINK, &frame(3));
+    shaper.accept_frame(0, LINK, &frame(3));
     assert_eq!(carry(&mut shaper, 0).len(), 1);
 }
 
@@ -146,21 +146,21 @@ fn a_cut_wins_and_takes_what_waits() {
 fn links_that_are_not_shaped_are_left_alone_and_what_waits_still_arrives() {
     let delay = Duration::from_millis(5);
     let mut shaper = shaper(LinkConditions { delay, ..LinkConditions::NONE });
-    shaper.offer(0, BACK, &frame(1));
+    shaper.accept_frame(0, BACK, &frame(1));
     assert_eq!(shaper.next_due(), None);
-    shaper.offer(0, LINK, &frame(2));
-    shaper.replace(&BTreeMap::new(), 0);
-    shaper.offer(0, LINK, &frame(3));
+    shaper.accept_frame(0, LINK, &frame(2));
+    shaper.set_conditions(&BTreeMap::new(), 0);
+    shaper.accept_frame(0, LINK, &frame(3));
     assert_eq!(carry(&mut shaper, 0), vec![(5 * MILLISECOND, 2)]);
 }
 
 #[test]
 fn resets_go_to_both_ends_and_other_packets_pass() {
     let mut shaper = shaper(LinkConditions { resets: 1.0, ..LinkConditions::NONE });
-    shaper.offer(0, LINK, &segment(ACK, 40_000, 8));
+    shaper.accept_frame(0, LINK, &segment(ACK, 40_000, 8));
     let to: Vec<NodeId> = std::iter::from_fn(|| shaper.take_due(0)).map(|it| it.to).collect();
     assert_eq!(to, vec![NodeId(1), NodeId(2)]);
-    assert_eq!(shaper.carried().reset, 1);
+    assert_eq!(shaper.packet_counters().reset, 1);
     assert_eq!(carry(&mut shaper, 3).len(), 3, "no segments, so they pass");
 }
 
@@ -168,10 +168,10 @@ fn resets_go_to_both_ends_and_other_packets_pass() {
 fn a_connection_that_was_there_before_is_forgotten_and_a_new_one_is_not() {
     let conditions = LinkConditions { connections: Connections::New, ..LinkConditions::NONE };
     let mut shaper = shaper(conditions);
-    shaper.offer(0, LINK, &segment(ACK, 40_000, 8));
-    assert_eq!((shaper.next_due(), shaper.carried().forgotten), (None, 1));
+    shaper.accept_frame(0, LINK, &segment(ACK, 40_000, 8));
+    assert_eq!((shaper.next_due(), shaper.packet_counters().forgotten), (None, 1));
     for flags in [SYN, ACK] {
-        shaper.offer(0, LINK, &segment(flags, 40_001, 0));
+        shaper.accept_frame(0, LINK, &segment(flags, 40_001, 0));
         assert!(shaper.take_due(0).is_some());
     }
     assert_eq!(carry(&mut shaper, 3).len(), 3, "no segments, so they pass");
@@ -181,7 +181,7 @@ fn a_connection_that_was_there_before_is_forgotten_and_a_new_one_is_not() {
 fn held_frames_leave_in_order_after_their_release() {
     let mut shaper = shaper(LinkConditions::NONE);
     shaper.hold(&BTreeSet::from([LINK]));
-    (0..3).for_each(|at| shaper.offer(at.into(), LINK, &frame(at)));
+    (0..3).for_each(|at| shaper.accept_frame(at.into(), LINK, &frame(at)));
     assert_eq!((shaper.take_due(MILLISECOND), shaper.next_due()), (None, None));
     shaper.hold(&BTreeSet::from([BACK]));
     let released = std::iter::from_fn(|| shaper.take_due(MILLISECOND));

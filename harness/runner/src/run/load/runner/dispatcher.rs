@@ -219,7 +219,7 @@ impl Dispatcher {
         let mut result = Ok(());
         nemesis.perform(Action::HealAll);
         while nemesis.outstanding() > 0 {
-            let records = nemesis.done().await.ok_or(RunnerError::Nemesis)?;
+            let records = nemesis.wait_for_records().await.ok_or(RunnerError::Nemesis)?;
             // The heal continues even if its record cannot be written.
             result = self.record_faults(records, out).and(result);
         }
@@ -252,7 +252,7 @@ impl Dispatcher {
         let (proof, completed) = self.proof.take().unwrap_or_default();
         let took = completed.map_or(limit, |time| time - start);
         let took = if has_waited_for_attempts { Duration::ZERO } else { took };
-        result.map(|()| ProofOutcome { gaps: proof.gaps(), took })
+        result.map(|()| ProofOutcome { gaps: proof.unserved_failures(), took })
     }
 
     /// Goes on with the load, at the rate of the run, until service is back at its level from before
@@ -328,7 +328,7 @@ impl Dispatcher {
 
     /// The history, and the number of scheduled operations that were dropped.
     pub fn finish(self) -> (Vec<Event>, u64) {
-        (self.history.into_events(), self.scheduler.shed())
+        (self.history.into_events(), self.scheduler.dropped_count())
     }
 
     async fn drive(
@@ -345,12 +345,12 @@ impl Dispatcher {
                 self.take_report(slot, report)?;
             }
             self.move_workers();
-            if nemesis.is_some() && self.stop.requested() && !out.interrupted {
+            if nemesis.is_some() && self.stop.is_requested() && !out.interrupted {
                 out.interrupted = true;
                 self.scheduler.stop();
             }
             if nemesis.is_some() && out.proved.is_none() {
-                out.proved = self.options.fail_fast.as_ref().and_then(FailFast::proved);
+                out.proved = self.options.fail_fast.as_ref().and_then(FailFast::proved_violation);
                 if out.proved.is_some() {
                     self.scheduler.stop();
                 }
@@ -379,9 +379,10 @@ impl Dispatcher {
                     self.scheduler.stop();
                 }
                 if let Some(timetable) = proof.timetable() {
-                    self.scheduler.follow(timetable, now);
+                    self.scheduler.apply_timetable(timetable, now);
                 }
-                self.scheduler.serve(proof.demand(self.options.began), now);
+                self.scheduler
+                    .start_recovery_operations(proof.needed_operations(self.options.began), now);
             }
             if self.leaves_operations_open && nemesis.is_some() && self.scheduler.is_over(now) {
                 return Ok(());
@@ -412,13 +413,13 @@ impl Dispatcher {
             let may_be_stopped = nemesis.is_some() && !out.interrupted;
             let nemesis_done = async {
                 match nemesis.as_mut() {
-                    Some(nemesis) => nemesis.done().await,
+                    Some(nemesis) => nemesis.wait_for_records().await,
                     None => std::future::pending().await,
                 }
             };
             let proof_asked = async {
                 match &under_load {
-                    Some(proof) => proof.asked().await,
+                    Some(proof) => proof.wait_for_change().await,
                     None => std::future::pending().await,
                 }
             };
@@ -472,12 +473,12 @@ impl Dispatcher {
     fn take_report(&mut self, slot: usize, report: Report) -> Result<(), RunnerError> {
         match report {
             Report::Opened { is_open } => {
-                self.scheduler.opened(slot, is_open, self.options.began.elapsed());
+                self.scheduler.record_open_result(slot, is_open, self.options.began.elapsed());
             }
             Report::Completed { completion, is_open } => {
                 self.complete(slot, completion)?;
                 if !is_open {
-                    self.scheduler.closed(slot);
+                    self.scheduler.record_closed(slot);
                 }
             }
         }
@@ -542,9 +543,9 @@ impl Dispatcher {
         if let Some(watch) = &mut self.options.fail_fast {
             watch.push(event);
         }
-        self.scheduler.completed(slot, event, now);
+        self.scheduler.record_completion(slot, event, now);
         if let Some(following) = &self.following {
-            following.completed(slot, event.kind);
+            following.record_completion(slot, event.kind);
         }
         if let Some(proof) = &self.proof_under_load {
             proof.observe(event);

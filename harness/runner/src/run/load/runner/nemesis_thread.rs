@@ -19,7 +19,7 @@ pub struct NemesisThread {
 
 impl NemesisThread {
     /// Starts the thread.
-    pub fn serving(injector: Injector) -> std::io::Result<NemesisThread> {
+    pub fn spawn_thread(injector: Injector) -> std::io::Result<NemesisThread> {
         // Both queues are bounded by the length of the plan.
         let (actions, inbox) = mpsc::channel::<Action>();
         let (outbox, reports) = async_mpsc::unbounded_channel();
@@ -53,7 +53,7 @@ impl NemesisThread {
 
     /// Waits until a fault was installed or healed, or an action was begun. Returns the new records;
     /// none if the thread ended by itself.
-    pub async fn done(&mut self) -> Option<Vec<FaultRecord>> {
+    pub async fn wait_for_records(&mut self) -> Option<Vec<FaultRecord>> {
         if let Report::Record(record) = self.reports.recv().await? {
             return Some(vec![*record]);
         }

@@ -89,7 +89,7 @@ impl Workers {
     }
 
     /// Waits until every client is open, or has failed to open.
-    pub async fn opened(&mut self) {
+    pub async fn wait_until_opened(&mut self) {
         self.opening.recv().await;
     }
 

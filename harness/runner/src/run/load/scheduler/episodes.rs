@@ -34,7 +34,7 @@ pub struct Demand {
 
 impl Scheduler {
     /// Moves the remaining faults and the end of the load.
-    pub fn follow(&mut self, timetable: Timetable, now: Duration) {
+    pub fn apply_timetable(&mut self, timetable: Timetable, now: Duration) {
         let Some(old) = self.timetable.filter(|old| *old != timetable) else { return };
         let further = timetable.delay.saturating_sub(old.delay);
         self.timetable = Some(timetable);
@@ -55,7 +55,7 @@ impl Scheduler {
 
     /// Starts the operations of a recovery at once, and repeats them often, so that the schedule alone
     /// cannot delay it.
-    pub fn serve(&mut self, demand: Option<Demand>, now: Duration) {
+    pub fn start_recovery_operations(&mut self, demand: Option<Demand>, now: Duration) {
         self.writes_from = demand.as_ref().map_or(Duration::MAX, |demand| demand.writes_from);
         self.workers.iter_mut().for_each(|worker| worker.extra = Duration::MAX);
         let Some(Demand { since, until, awaited, untried, writes_from }) = demand else { return };

@@ -61,7 +61,7 @@ impl Flow {
         self.allowance.burst
     }
 
-    pub(super) fn unanswered(&self) -> usize {
+    pub(super) fn unanswered_count(&self) -> usize {
         self.unanswered.len()
     }
 
@@ -114,7 +114,7 @@ impl Flow {
         self.waiting.drain(..)
     }
 
-    pub(super) fn sent(&mut self, Sent { number, time, .. }: Sent) {
+    pub(super) fn record_sent(&mut self, Sent { number, time, .. }: Sent) {
         self.open += 1;
         self.last_sent = time;
         if self.is_probing() {
@@ -123,16 +123,16 @@ impl Flow {
         self.unanswered.push_back(number);
     }
 
-    pub(super) fn completed(&mut self, sent: Sent, has_timed_out: bool) {
+    pub(super) fn record_completion(&mut self, sent: Sent, has_timed_out: bool) {
         self.open -= 1;
         if !(has_timed_out && self.allowance.counts_timeouts) {
-            self.answered(sent.number);
+            self.record_response(sent.number);
         }
     }
 
     /// Adapts the window to the time of a served operation. More operations would make an overloaded
     /// node miss every timeout. `is_quiet` is false if a fault may have delayed the operation.
-    pub(super) fn served(&mut self, time: Duration, timeout: Duration, is_quiet: bool) {
+    pub(super) fn adapt_window(&mut self, time: Duration, timeout: Duration, is_quiet: bool) {
         self.fastest = self.fastest.min(time);
         if time <= (timeout / 4).max(self.fastest * 3 / 2) {
             self.window = self.allowance.burst.min(self.window + 1);
@@ -142,7 +142,7 @@ impl Flow {
     }
 
     /// Records a response from the flow's node. Older operations that are still open say nothing about that node now.
-    pub(super) fn answered(&mut self, number: u64) {
+    pub(super) fn record_response(&mut self, number: u64) {
         self.unanswered.retain(|unanswered| *unanswered > number);
     }
 
@@ -169,7 +169,7 @@ mod tests {
             InFlightLimit { burst: 8, open_max: 16, probe_gap: ms(250), counts_timeouts: true };
         let mut flow = Flow::new(allowance, 0.0);
         let mut window_after = |time, is_quiet| {
-            flow.served(ms(time), ms(2_000), is_quiet);
+            flow.adapt_window(ms(time), ms(2_000), is_quiet);
             flow.window
         };
         assert_eq!(window_after(1_200, true), 8, "a system may just be slow");

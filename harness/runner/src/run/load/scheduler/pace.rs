@@ -152,7 +152,12 @@ impl Pace {
     }
 
     /// Notes that an action was given to the nemesis.
-    pub(super) fn begin(&mut self, planned: Duration, action: Action, time: Duration) {
+    pub(super) fn record_action_start(
+        &mut self,
+        planned: Duration,
+        action: Action,
+        time: Duration,
+    ) {
         self.delay = self.delay.max(time.saturating_sub(planned));
         match action {
             Action::Install(index) => {

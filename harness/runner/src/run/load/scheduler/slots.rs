@@ -148,7 +148,12 @@ impl Slots {
     }
 
     /// Ends an attempt to open, and returns its start.
-    pub(super) fn opened(&mut self, position: usize, is_open: bool, now: Duration) -> Duration {
+    pub(super) fn record_open_result(
+        &mut self,
+        position: usize,
+        is_open: bool,
+        now: Duration,
+    ) -> Duration {
         let slot = &mut self.slots[position];
         let next = match is_open {
             _ if slot.is_stale => State::Closed,

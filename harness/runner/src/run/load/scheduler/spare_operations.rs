@@ -22,7 +22,7 @@ impl Scheduler {
         let state = &mut self.workers[worker];
         if let Some((_, position)) = state.next_release().filter(|(time, _)| *time <= now) {
             let mut operation = state.flows[position].pop()?;
-            let unanswered: usize = state.flows.iter().map(Flow::unanswered).sum();
+            let unanswered: usize = state.flows.iter().map(Flow::unanswered_count).sum();
             if unanswered >= HUNG_MIN && self.sent.is_multiple_of(LONE_KEY_EVERY) {
                 let Invocation { f, key, .. } = &mut operation.invocation;
                 *key = self.sources[state.source].generator.lone_key(f).or(key.take());
@@ -62,17 +62,17 @@ impl Scheduler {
         let Some(spares) = source.spares else { return };
         let has_timed_out = !is_served && now >= sent.time + spares.timeout;
         let flow = &mut state.flows[usize::from(sent.is_write)];
-        flow.completed(sent, has_timed_out);
+        flow.record_completion(sent, has_timed_out);
         if is_served {
             let is_quiet = self.active_faults == 0 && sent.time >= self.last_heal;
-            flow.served(now - sent.time, spares.timeout, is_quiet);
+            flow.adapt_window(now - sent.time, spares.timeout, is_quiet);
         }
         let node = state.node.filter(|_| is_served);
         let all = &mut self.workers[source.workers.clone()];
         for other in all.iter_mut().filter(|other| node.is_some() && other.node == node) {
             // A node that writes can read too, but not the other way round.
             let flows = &mut other.flows[..=usize::from(sent.is_write)];
-            flows.iter_mut().for_each(|flow| flow.answered(sent.number));
+            flows.iter_mut().for_each(|flow| flow.record_response(sent.number));
         }
     }
 

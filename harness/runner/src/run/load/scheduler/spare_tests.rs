@@ -38,7 +38,8 @@ fn run(timeout: u64, start: u64, is_lost: impl Fn(&str, u64) -> bool) -> (Vec<Ma
     let writes =
         InFlightLimit { burst: 2, open_max: 20, probe_gap: ms(300), counts_timeouts: true };
     let source = Source::new(Box::new(Alternating::default()), 0..WORKERS, Default::default());
-    let source = source.with(Effects::default(), Some(Spares::new(reads, writes, ms(timeout))));
+    let source = source
+        .with_effects_and_spares(Effects::default(), Some(Spares::new(reads, writes, ms(timeout))));
     let options = SchedulerOptions {
         concurrency: WORKERS,
         rate: Some(100.0),
@@ -53,7 +54,7 @@ fn run(timeout: u64, start: u64, is_lost: impl Fn(&str, u64) -> bool) -> (Vec<Ma
     let mut opening: Vec<(usize, u64)> = Vec::new();
     for now in 0..20_000 {
         for (slot, _) in opening.extract_if(.., |(_, end)| *end <= now) {
-            scheduler.opened(slot, true, ms(now));
+            scheduler.record_open_result(slot, true, ms(now));
         }
         for (slot, position) in open.extract_if(.., |(_, position)| made[*position].end <= now) {
             let Made { f, process, kind, .. } = made[position];
@@ -69,9 +70,9 @@ fn run(timeout: u64, start: u64, is_lost: impl Fn(&str, u64) -> bool) -> (Vec<Ma
                 error: None,
                 node: None,
             };
-            scheduler.completed(slot, &completion, ms(now));
+            scheduler.record_completion(slot, &completion, ms(now));
             if kind != EventKind::Ok {
-                scheduler.closed(slot);
+                scheduler.record_closed(slot);
             }
         }
         while let Decision::Invoke { worker, process, invocation, .. } = scheduler.next(ms(now)) {

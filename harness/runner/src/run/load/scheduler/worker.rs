@@ -70,7 +70,7 @@ impl Worker {
     }
 
     /// The due time of an operation of the main phase that needs a slot now.
-    pub(super) fn waiting(&self, now: Duration) -> Option<Duration> {
+    pub(super) fn waiting_due_time(&self, now: Duration) -> Option<Duration> {
         if !self.has_spares() {
             return Some(self.next_start()).filter(|start| *start <= now);
         }

@@ -2,7 +2,7 @@ use nix::errno::Errno;
 
 use super::*;
 use crate::failure::sentences;
-use crate::run::logs::node_logs::{excerpt, plain, quotes};
+use crate::run::logs::node_logs::{excerpt, finding_quotes_line, normalize_line};
 
 const NODE: NodeId = NodeId(1);
 const TRACEBACK: &str =
@@ -64,7 +64,8 @@ fn real_crashes_are_named_by_their_root_cause_their_function_and_their_path() {
         let process = ProcessLog { log: log.path(), from: 0, rules: adapter.log_rules() };
         let exit = process.exit(NODE, Some(1));
         let signature = Signature { ended: None, ..exit.signature.clone() }.to_string();
-        let is_quoted = final_lines(log.path(), 3).lines().any(|it| quotes(exit.sentence(), it));
+        let is_quoted =
+            final_lines(log.path(), 3).lines().any(|it| finding_quotes_line(exit.sentence(), it));
         if signature != format!("crash: {expected}") || !is_quoted {
             wrong.push(format!("{expected} => {signature}; quoted: {is_quoted}"));
         }
@@ -248,12 +249,12 @@ fn an_adapter_file_adds_fatal_lines_and_expected_ones_without_their_colours() {
 fn the_paths_of_a_node_begin_at_the_folder_of_its_run() {
     let line = "error: move /tmp/a+b/7/nodes/n1/disk/data/x to \"/tmp/nodes/n12/data\"";
     let short = "error: move nodes/n1/disk/data/x to \"nodes/n12/data\"";
-    assert_eq!(plain(line), short);
+    assert_eq!(normalize_line(line), short);
     for quote in [line, short] {
-        assert!(quotes(&format!("n1 logged: {quote}"), line));
+        assert!(finding_quotes_line(&format!("n1 logged: {quote}"), line));
     }
     for other in ["no key /registry/nodes/n1/lease", "GET http://n1/v1/nodes/n1/data", "/nodes/"] {
-        assert_eq!(plain(other), other);
+        assert_eq!(normalize_line(other), other);
     }
 }
 

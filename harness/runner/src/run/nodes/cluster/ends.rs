@@ -17,7 +17,11 @@ impl Cluster {
 
     fn report_covered_exits(&self) -> Check {
         let exits = Vec::from_iter(self.covered_exits.lock().iter().map(|(&node, &count)| {
-            format!("{node} of {} ({})", self.service_of(node).name, words::counted(count, "time"))
+            format!(
+                "{node} of {} ({})",
+                self.service_of(node).name,
+                words::format_count(count, "time")
+            )
         }));
         let summary = match exits.join(", ").as_str() {
             "" => "no service has ended that should stay up".to_owned(),
@@ -45,6 +49,10 @@ impl Cluster {
         if doubts.is_empty() {
             return self.report_covered_exits();
         }
-        report::checklist::unknown(crate::failure::ENDS, "a server may be gone", doubts.join("; "))
+        report::checklist::unknown_check(
+            crate::failure::ENDS,
+            "a server may be gone",
+            doubts.join("; "),
+        )
     }
 }

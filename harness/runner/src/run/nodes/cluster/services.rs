@@ -49,7 +49,7 @@ impl Cluster {
     }
 
     /// The nodes that clients talk to, in ascending order.
-    pub fn served(&self) -> &[NodeId] {
+    pub fn client_facing_nodes(&self) -> &[NodeId] {
         &self.served
     }
 

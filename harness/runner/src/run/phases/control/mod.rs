@@ -97,7 +97,7 @@ impl Observed {
     pub fn check(&self) -> Check {
         match self.hint() {
             _ if !self.has_failed() => Check::new(CONTROL, Verdict::Valid, self.sentence()),
-            Some(hint) => checklist::unknown(CONTROL, self.sentence(), hint),
+            Some(hint) => checklist::unknown_check(CONTROL, self.sentence(), hint),
             None => Check::new(CONTROL, Verdict::Unknown, self.sentence()),
         }
     }
@@ -133,8 +133,8 @@ pub(super) async fn run(mut subject: Subject<'_>, rehearsal: Option<HealthyExecu
         let cut_off = Observed::NotMade { reason: "the run was cut off".to_owned() };
         files::write_json(&file, &cut_off).map_err(text)?;
         match rehearsal {
-            Some(rehearsal) => own_load::observe(&mut subject, rehearsal).await,
-            None => workload::observe(&mut subject).await,
+            Some(rehearsal) => own_load::run_control(&mut subject, rehearsal).await,
+            None => workload::run_control(&mut subject).await,
         }
     };
     let observed = observed.await.unwrap_or_else(|reason| Observed::NotMade { reason });
@@ -145,5 +145,5 @@ pub(super) async fn run(mut subject: Subject<'_>, rehearsal: Option<HealthyExecu
 }
 
 fn text(error: impl std::error::Error + 'static) -> String {
-    output::chain(&error)
+    output::format_error_chain(&error)
 }

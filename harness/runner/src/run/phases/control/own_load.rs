@@ -76,14 +76,14 @@ async fn execute(subject: &mut Subject<'_>, command: &PlacedCommand) -> Result<E
     let cluster = subject.cluster;
     let before = (assertions(subject)?, traffic(subject, command.node).await);
     let mut operations = vec![Vec::new(); subject.options.concurrency];
-    let worker = cluster.served().iter().position(|node| *node == command.node);
+    let worker = cluster.client_facing_nodes().iter().position(|node| *node == command.node);
     let operations_of_worker = worker.and_then(|worker| operations.get_mut(worker));
     operations_of_worker.ok_or("a container has no worker")?.push(command.invocation.clone());
     let executed = cluster.supervise(subject.dispatcher.run_operations(operations));
     let executed =
         super::super::recording::until_stopped(subject.system, &mut subject.stop, executed);
     executed.await.map_err(text)?;
-    if subject.stop.requested() {
+    if subject.stop.is_requested() {
         return Err("stopped".to_owned());
     }
     let mut execution = Execution {
@@ -158,13 +158,13 @@ pub(in crate::run::phases) async fn rehearse(
 }
 
 fn never_arrived(who: &str, traffic: Traffic) -> Observed {
-    let tried = words::counted(traffic.refused, "connection");
+    let tried = words::format_count(traffic.refused, "connection");
     let reason = format!("the load never arrived: {who} tried {tried}, and none was accepted");
     Observed::unnoticed(reason, ADDRESS_HINT)
 }
 
 /// Breaks the cluster, and observes whether the test notices. The error is the reason why nothing could be broken.
-pub(super) async fn observe(
+pub(super) async fn run_control(
     subject: &mut Subject<'_>,
     HealthyExecutions { executions, .. }: HealthyExecutions,
 ) -> Result<Observed, String> {
@@ -276,7 +276,7 @@ async fn observe_services(subject: &Subject<'_>) -> Observed {
         let sentence = match (refused, sender) {
             (None, Some((node, _))) => format!("the load of {} arrives", name(node)),
             (None, None) if before.len() < 2 => "one service makes its own load".to_owned(),
-            _ if began.elapsed() < SERVICES_TIME && !subject.stop.requested() => continue,
+            _ if began.elapsed() < SERVICES_TIME && !subject.stop.is_requested() => continue,
             (Some((node, traffic)), _) => return never_arrived(name(node), *traffic),
             (None, None) => {
                 let reason =

@@ -13,7 +13,7 @@ use check::budget::CheckBudget;
 use nemesis::NodeControl;
 use nemesis::pausable::PausableClients;
 use report::checklist::DURABILITY;
-use report::operations::pair;
+use report::operations::pair_events;
 use report::results::RunFacts;
 use report::words;
 use workloads::checker::{Check, Verdict};
@@ -81,7 +81,7 @@ pub(in crate::run::phases) fn has_violation(
 }
 
 /// Breaks the cluster, and observes whether the test notices. The error is the reason why nothing could be broken.
-pub(super) async fn observe(subject: &mut Subject<'_>) -> Result<Observed, String> {
+pub(super) async fn run_control(subject: &mut Subject<'_>) -> Result<Observed, String> {
     let Subject { options, cluster, .. } = *subject;
     let workload = options.first().workload;
     let files = cluster.nodes().iter().map(|&node| (node, ChangedFiles::find(subject, node)));
@@ -112,7 +112,8 @@ pub(super) async fn observe(subject: &mut Subject<'_>) -> Result<Observed, Strin
     let stray = files.iter().find_map(|(node, files)| {
         let files = files.remaining().into_iter().take(FILES_SHOWN);
         let files = Vec::from_iter(files.map(|path| path.display().to_string()));
-        (!files.is_empty()).then(|| format!("{node} kept its data in {}", words::list(&files)))
+        (!files.is_empty())
+            .then(|| format!("{node} kept its data in {}", words::join_with_and(&files)))
     });
     let stray = stray.or(were_empty.then(|| "no node had written to its data folder".to_owned()));
     let noticed = notice_loss(subject, outage).await.map_err(|reason| {
@@ -144,7 +145,7 @@ fn each_function(subject: &Subject<'_>) -> Vec<Vec<Invocation>> {
         Interface::Watch => !["watch", "poll"].contains(f),
         _ => true,
     };
-    let operations = pair(subject.dispatcher.events());
+    let operations = pair_events(subject.dispatcher.events());
     let mut by_worker = vec![Vec::new(); subject.options.concurrency];
     for &f in workload.required.iter().filter(needs_node) {
         let succeeded =
@@ -173,7 +174,7 @@ async fn notice_loss(
     }
     let mut brief = options.clone();
     brief.spec.recovery_limit = CATCH_UP;
-    let (nodes, limit) = (cluster.served().len(), options.recovery_limit());
+    let (nodes, limit) = (cluster.client_facing_nodes().len(), options.recovery_limit());
     let restart = subject.dispatcher.events().last().map(|event| event.time);
     // Reads come first, because a write may hide the loss. Some losses show only in further operations.
     for writes_first in [false, true] {
@@ -185,11 +186,13 @@ async fn notice_loss(
                 return Err(gap.sentence().to_owned());
             }
         }
-        tokio::time::sleep(options.settle().unwrap_or_default()).await;
+        tokio::time::sleep(options.settle_time().unwrap_or_default()).await;
         let first_final = dispatcher.events().len() as u64;
         final_reads::read(dispatcher, &options.parts, nodes, Some(limit)).await.map_err(text)?;
         let replicas = async || Replicas::MayLag;
-        convergence::wait(dispatcher, &brief, first_final, replicas).await.map_err(text)?;
+        convergence::complete_final_reads(dispatcher, &brief, first_final, replicas)
+            .await
+            .map_err(text)?;
         let mut checks = checks(options, subject.dispatcher, outage.clone(), restart);
         // If every write is there in the end, a stale read of a restarted node shows no loss.
         if checks.iter().any(|it| it.name == DURABILITY && it.verdict == Verdict::Valid) {

@@ -22,7 +22,10 @@ fn written(writes: u64) -> SimulatedDisk {
 fn place_of(disk: &SimulatedDisk, index: u64) -> (String, usize) {
     let data = [index as u8; 100];
     let find = |name: &String| disk.bytes(name).windows(100).position(|window| window == data);
-    disk.names().into_iter().find_map(|name| find(&name).map(|place| (name, place))).unwrap()
+    disk.segment_names()
+        .into_iter()
+        .find_map(|name| find(&name).map(|place| (name, place)))
+        .unwrap()
 }
 
 fn flip(disk: &SimulatedDisk, (name, place): &(String, usize)) {
@@ -45,7 +48,7 @@ fn a_torn_tail_is_repaired() {
 /// Checks that the store refuses the disk because of this file, and leaves the files as they are.
 #[track_caller]
 fn is_refused_for(disk: &SimulatedDisk, name: &str) {
-    let content = || disk.names().iter().map(|name| disk.bytes(name)).collect::<Vec<_>>();
+    let content = || disk.segment_names().iter().map(|name| disk.bytes(name)).collect::<Vec<_>>();
     let before = content();
     let error = open(disk).map(drop).unwrap_err();
     let LogStoreError::Damaged { path, .. } = &error else { panic!("{error}") };
@@ -87,14 +90,14 @@ fn a_cut_is_refused_in_a_file_that_was_no_spare() {
 /// file is what a crash leaves.
 #[test]
 fn a_log_that_an_earlier_version_wrote_last_opens() {
-    for old_markers in [Vec::new(), written(3).markers()] {
+    for old_markers in [Vec::new(), written(3).marker_names()] {
         let disk = written(60);
-        disk.remove(&disk.markers()[0]).unwrap();
+        disk.remove(&disk.marker_names()[0]).unwrap();
         old_markers.iter().for_each(|name| drop(disk.create(name).unwrap()));
         let (name, place) = place_of(&disk, 60);
         disk.damage(&name, |bytes| bytes.truncate(place - 60));
         assert_eq!(span(&mut open(&disk).unwrap(), GROUP), (1, 59));
-        assert_eq!(disk.markers().len(), 1);
+        assert_eq!(disk.marker_names().len(), 1);
     }
 }
 
@@ -125,7 +128,8 @@ fn records_behind_a_torn_head_never_come_back() {
     }
     let mut last = 1;
     let heads = |disk: &SimulatedDisk| {
-        let names = disk.names().into_iter().filter(|name| disk.bytes(name).starts_with(b"BWL1"));
+        let names =
+            disk.segment_names().into_iter().filter(|name| disk.bytes(name).starts_with(b"BWL1"));
         names.collect::<Vec<String>>()
     };
     let old = heads(&disk);
@@ -141,7 +145,8 @@ fn records_behind_a_torn_head_never_come_back() {
     let torn = heads(&disk).into_iter().find(|name| !old.contains(name)).unwrap();
     disk.damage(&torn, |bytes| bytes[20] ^= 1);
     // The next head is just as long and takes its place, since there is no other spare file.
-    for name in disk.names().into_iter().filter(|name| *name != torn && !old.contains(name)) {
+    for name in disk.segment_names().into_iter().filter(|name| *name != torn && !old.contains(name))
+    {
         disk.remove(&name).unwrap();
     }
     for _ in 0..2 {
@@ -167,7 +172,7 @@ fn a_corrupt_middle_is_refused_with_its_place() {
 fn a_segment_that_lost_its_head_or_all_of_it_is_missed() {
     let disk = written(60);
     let names: Vec<String> =
-        disk.names().into_iter().filter(|name| disk.bytes(name)[..4] == *b"BWL1").collect();
+        disk.segment_names().into_iter().filter(|name| disk.bytes(name)[..4] == *b"BWL1").collect();
     assert!(names.len() > 2);
     for name in names {
         let headless = disk.copy();
@@ -204,7 +209,7 @@ fn no_flipped_byte_changes_anything_unnoticed() {
     drop(store);
     let mut rng = ChaCha8Rng::seed_from_u64(1);
     let mut refused = 0;
-    for name in disk.names() {
+    for name in disk.segment_names() {
         for place in (0..disk.bytes(&name).len()).filter(|_| rng.random_bool(0.1)) {
             let copy = disk.copy();
             flip(&copy, &(name.clone(), place));

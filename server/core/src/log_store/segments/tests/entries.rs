@@ -14,7 +14,7 @@ use crate::log_store::{SimulatedLog, context_with_checksum};
 
 /// Flips a bit at this distance from the data of an entry, in each file that has the entry.
 fn flip(disk: &SimulatedDisk, index: u8, distance: isize) {
-    for name in disk.names() {
+    for name in disk.segment_names() {
         if let Some(data) = disk.bytes(&name).windows(100).position(|data| data == [index; 100]) {
             disk.damage(&name, |bytes| bytes[data.strict_add_signed(distance)] ^= 1);
         }
@@ -161,7 +161,7 @@ fn a_scrub_mends_the_trailer_and_the_promises() {
     let flip_promises =
         |log: &SimulatedLog| log.outside.damage("promises", |file| file[4_100] ^= 1);
     let flip_trailers = |log: &SimulatedLog| {
-        for name in log.journal.names() {
+        for name in log.journal.segment_names() {
             log.journal.damage(&name, |file| file[SMALL.segment_bytes - 500] ^= 1);
         }
     };

@@ -12,7 +12,7 @@ fn fails_for_good(disk: &SimulatedDisk, store: &mut SegmentLogStore, last: u64, 
     let error = store.write(std::slice::from_ref(&next), true).unwrap_err().to_string();
     assert!(error.contains(words) && error.contains("/simulated/"), "{error}");
     // The disk is well again, but what it did with the failed write is unknown.
-    disk.set(Faults::default());
+    disk.set_faults(Faults::default());
     let before = disk.counts();
     let again = store.write(&[next], true);
     assert!(matches!(again, Err(LogStoreError::Failed)), "{again:?}");
@@ -33,7 +33,7 @@ fn ready() -> (SimulatedDisk, SegmentLogStore) {
 #[test]
 fn a_failed_write_is_the_last() {
     let (disk, mut store) = ready();
-    disk.set(Faults { write_error: true, ..Faults::default() });
+    disk.set_faults(Faults { write_error: true, ..Faults::default() });
     fails_for_good(&disk, &mut store, 5, "write ");
     drop(store);
     assert_eq!(span(&mut open(&disk).unwrap(), GROUP), (1, 5));
@@ -42,7 +42,7 @@ fn a_failed_write_is_the_last() {
 #[test]
 fn after_a_failed_sync_no_write_succeeds_and_its_data_is_not_trusted() {
     let (disk, mut store) = ready();
-    disk.set(Faults { sync_error: true, ..Faults::default() });
+    disk.set_faults(Faults { sync_error: true, ..Faults::default() });
     fails_for_good(&disk, &mut store, 5, "sync ");
     drop(store);
     // The record is in the page cache, where it counts as clean, and not on the disk.
@@ -55,7 +55,7 @@ fn after_a_failed_sync_no_write_succeeds_and_its_data_is_not_trusted() {
 #[test]
 fn short_writes_are_completed() {
     let (disk, mut store) = ready();
-    disk.set(Faults { write_bytes_max: Some(100), ..Faults::default() });
+    disk.set_faults(Faults { write_bytes_max: Some(100), ..Faults::default() });
     store.write(&[append(GROUP, 6..=9)], true).unwrap();
     drop(store);
     assert_eq!(span(&mut open(&disk).unwrap(), GROUP), (1, 9));
@@ -64,7 +64,7 @@ fn short_writes_are_completed() {
 #[test]
 fn a_full_disk_ends_the_store_and_space_brings_it_back() {
     let (disk, mut store) = ready();
-    disk.set(Faults { space_left: Some(0), ..Faults::default() });
+    disk.set_faults(Faults { space_left: Some(0), ..Faults::default() });
     let mut last = 5;
     let error = loop {
         match store.write(&[append(GROUP, last + 1..=last + 1)], true) {
@@ -78,7 +78,7 @@ fn a_full_disk_ends_the_store_and_space_brings_it_back() {
     assert!(last > 15, "{last}");
     assert!(matches!(store.write(&[], true), Err(LogStoreError::Failed)));
     drop(store);
-    disk.set(Faults::default());
+    disk.set_faults(Faults::default());
     let mut store = open(&disk).unwrap();
     assert_eq!(span(&mut store, GROUP), (1, last));
     store.write(&[append(GROUP, last + 1..=last + 100)], true).unwrap();

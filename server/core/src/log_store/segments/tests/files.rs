@@ -19,12 +19,12 @@ fn a_write_is_one_record_and_one_sync_with_the_trailer() {
 fn files_are_used_again() {
     let disk = SimulatedDisk::default();
     let mut store = open(&disk).unwrap();
-    let mut names = disk.names();
+    let mut names = disk.segment_names();
     for index in 1..=2000 {
         store
             .write(&[append(GROUP, index..=index), compact(GROUP, index - index % 7)], true)
             .unwrap();
-        names.extend(disk.names());
+        names.extend(disk.segment_names());
     }
     names.sort_unstable();
     names.dedup();
@@ -47,7 +47,7 @@ fn a_group_that_lags_does_not_keep_files() {
             batches.push(append(OTHER, other..=other));
         }
         store.write(&batches, true).unwrap();
-        most = most.max(disk.names().len());
+        most = most.max(disk.segment_names().len());
     }
     // 30 entries of 100 bytes are needed, in one file or in one of eight parts each.
     assert!(most <= 12, "{most} files");
@@ -63,7 +63,7 @@ fn restarts_do_not_pile_up_files() {
     for index in 1..=50 {
         let mut store = open(&disk).unwrap();
         store.write(&[append(GROUP, index..=index)], true).unwrap();
-        assert!(disk.names().len() <= 16, "{:?}", disk.names());
+        assert!(disk.segment_names().len() <= 16, "{:?}", disk.segment_names());
     }
     assert_eq!(span(&mut open(&disk).unwrap(), GROUP), (1, 50));
 }
@@ -80,7 +80,8 @@ fn a_record_larger_than_a_segment_is_kept_and_its_file_shrinks_again() {
     store.write(&[compact(GROUP, 501)], true).unwrap();
     drop(store);
     drop(open(&disk).unwrap());
-    let sizes: Vec<usize> = disk.names().iter().map(|name| disk.bytes(name).len()).collect();
+    let sizes: Vec<usize> =
+        disk.segment_names().iter().map(|name| disk.bytes(name).len()).collect();
     assert!(sizes.iter().all(|size| *size <= SMALL.segment_bytes), "{sizes:?}");
 }
 

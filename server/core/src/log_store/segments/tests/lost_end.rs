@@ -20,8 +20,8 @@ fn target(log: &SimulatedLog, last: u64) -> Option<LogPosition> {
 fn a_damaged_head_does_not_hide_the_trailer() {
     for last in [5, 30] {
         let log = written(last);
-        let marker = log.journal.markers().remove(0);
-        let newest = log.journal.names().into_iter().find(|name| marker.starts_with(name));
+        let marker = log.journal.marker_names().remove(0);
+        let newest = log.journal.segment_names().into_iter().find(|name| marker.starts_with(name));
         log.journal.damage(&newest.unwrap(), |bytes| bytes[20] ^= 1);
         assert_eq!(target(&log, last), Some(position(last)));
     }
@@ -43,7 +43,7 @@ fn files_that_are_copied_back_are_used_and_not_overwritten() {
     let log = written(10);
     let early = without_volume(&log);
     assert_eq!(target(&early, 10), None);
-    for name in log.journal.names() {
+    for name in log.journal.segment_names() {
         early.journal.create(&name).unwrap().write_at(&log.journal.bytes(&name), 0).unwrap();
     }
     assert_eq!(target(&early, 10), Some(position(10)));

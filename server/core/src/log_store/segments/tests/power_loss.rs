@@ -116,7 +116,7 @@ fn lives(seed: u64) {
     let disk = SimulatedDisk::default();
     let mut state = vec![RecoveredLog::default(); GROUPS as usize];
     for life in 0..LIVES {
-        disk.set(Faults {
+        disk.set_faults(Faults {
             changes_left: rng.random_bool(0.8).then(|| rng.random_range(1..200)),
             write_bytes_max: rng.random_bool(0.2).then_some(700),
             ..Faults::default()
@@ -126,7 +126,7 @@ fn lives(seed: u64) {
         if rng.random_bool(0.8) {
             disk.lose_power(LOSSES[rng.random_range(0..LOSSES.len())], &mut rng)
         } else {
-            disk.set(Faults::default())
+            disk.set_faults(Faults::default())
         }
         let recovered = open(&disk).map(|mut store| logs(&mut store));
         let recovered =

@@ -73,7 +73,7 @@ fn no_damage_hides_a_synced_entry_or_a_vote() {
 fn a_damaged_last_record_costs_that_record_only() {
     let log = written(10);
     log.damage(LogDamage::FlipLast, &mut ChaCha8Rng::seed_from_u64(0)).unwrap();
-    let refusal = log.open_to(OnDamage::Refuse).map(drop).unwrap_err();
+    let refusal = log.open_with_policy(OnDamage::Refuse).map(drop).unwrap_err();
     assert!(matches!(refusal, LogStoreError::Damaged { .. }), "{refusal}");
     let repair = remembers(&log, 10, "flipped");
     assert_eq!(repair, Some(Repair { target: position(10), cause: Cause::Damage }));
@@ -83,8 +83,8 @@ fn a_damaged_last_record_costs_that_record_only() {
 #[test]
 fn a_torn_write_is_a_doubt_that_even_a_node_without_peers_starts_with() {
     let log = written(3);
-    log.tear(log.open().unwrap(), in_new_term(4));
-    let found = log.open_to(OnDamage::Refuse).unwrap().load(GROUP).unwrap();
+    log.tear_write(log.open().unwrap(), in_new_term(4));
+    let found = log.open_with_policy(OnDamage::Refuse).unwrap().load(GROUP).unwrap();
     assert_eq!(found.last_position(), position(3));
     let doubt = Repair { target: position(4), cause: Cause::Doubt };
     assert_eq!(Repair::of(&found.hard_state), Some(doubt));
@@ -111,7 +111,9 @@ fn entries_that_a_missing_segment_had_replaced_do_not_come_back() {
     }
     drop(store);
     let has_replacement = |name: &String| log.journal.bytes(name)[1_000..3_000] == [23; 2_000];
-    log.journal.remove(&log.journal.names().into_iter().find(has_replacement).unwrap()).unwrap();
+    log.journal
+        .remove(&log.journal.segment_names().into_iter().find(has_replacement).unwrap())
+        .unwrap();
     assert!(remembers(&log, 3, "a segment is missing").is_some());
 }
 
@@ -146,7 +148,7 @@ fn a_bad_record_costs_no_entry_of_another_record_until_the_files_are_discarded()
         log.open().unwrap().write(&[in_new_term(last + 1)], true).unwrap();
         for log in [written(last), log] {
             let record = log.record_of(GROUP, LogIndex(bad)).unwrap();
-            log.flip(&record);
+            log.flip_bit(&record);
             drop(log.open().unwrap());
             log.lose_power();
             let mut store = log.open().unwrap();
@@ -173,7 +175,7 @@ fn entries_on_both_sides_of_a_bad_record_are_not_joined() {
         store.write(&[LogBatch { entries, ..in_new_term(term) }], true).unwrap();
     }
     drop(store);
-    log.flip(&log.record_of(GROUP, LogIndex(3)).unwrap());
+    log.flip_bit(&log.record_of(GROUP, LogIndex(3)).unwrap());
     let found = fragments(&mut log.open().unwrap());
     let with_last = found.iter().filter(|part| part.last_index() == LogIndex(4));
     let bases: BTreeSet<LogPosition> = with_last.map(|part| part.base).collect();
@@ -196,11 +198,11 @@ fn of_many_groups_only_the_one_with_the_lost_write_is_marked() {
             store.write(&[LogBatch { group, ..in_new_term(1) }], true).unwrap();
         }
         if is_torn {
-            log.tear(store, append(GROUP, 2..=2));
+            log.tear_write(store, append(GROUP, 2..=2));
         } else {
             store.write(&[append(GROUP, 2..=2)], true).unwrap();
             drop(store);
-            log.flip(&log.record_of(GROUP, LogIndex(2)).unwrap());
+            log.flip_bit(&log.record_of(GROUP, LogIndex(2)).unwrap());
         }
         let mut store = open().unwrap();
         let is_marked =
@@ -211,7 +213,10 @@ fn of_many_groups_only_the_one_with_the_lost_write_is_marked() {
 
 fn cut_power_soon(log: &SimulatedLog, rng: &mut ChaCha8Rng, changes_max: usize) {
     let disk = if rng.random_bool(0.7) { &log.journal } else { &log.outside };
-    disk.set(Faults { changes_left: Some(rng.random_range(1..changes_max)), ..Faults::default() });
+    disk.set_faults(Faults {
+        changes_left: Some(rng.random_range(1..changes_max)),
+        ..Faults::default()
+    });
 }
 
 #[test_tiers::tier(quick = 60, ci = 300)]
@@ -229,7 +234,8 @@ fn a_power_loss_at_any_point_is_never_taken_for_damage(seeds: u64) {
         }
         log.journal.lose_power(Loss::Sectors, rng);
         log.outside.lose_power(Loss::Sectors, rng);
-        log.open_to(OnDamage::Refuse).unwrap_or_else(|error| panic!("seed {seed}: {error}"));
+        log.open_with_policy(OnDamage::Refuse)
+            .unwrap_or_else(|error| panic!("seed {seed}: {error}"));
         doubts += usize::from(remembers(&log, synced, &format!("seed {seed}")).is_some());
     }
     assert!(doubts > 0);

@@ -140,7 +140,7 @@ impl Ticket {
     /// Polls whether the request may start. While it waits, `waker` is woken when that changes. The caller must also
     /// poll when the request has waited too long.
     pub(super) fn poll(&self, now: Instant, waker: Option<&Waker>) -> Poll<Result<(), Overload>> {
-        let turn = self.requests.lock().turn(now, self.id, waker);
+        let turn = self.requests.lock().poll_turn(now, self.id, waker);
         match turn {
             Turn::Start => Poll::Ready(Ok(())),
             Turn::Wait => Poll::Pending,

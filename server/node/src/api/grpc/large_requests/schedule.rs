@@ -130,7 +130,7 @@ impl Schedule {
     }
 
     /// The state of a request. If it waits, `waker` is woken when it starts or is refused.
-    pub(super) fn turn(&mut self, now: Instant, id: u64, waker: Option<&Waker>) -> Turn {
+    pub(super) fn poll_turn(&mut self, now: Instant, id: u64, waker: Option<&Waker>) -> Turn {
         match self.waiting.get_mut(&id) {
             Some(waiting) if now < waiting.give_up => {
                 if let Some(waker) = waker {

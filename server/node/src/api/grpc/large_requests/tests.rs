@@ -66,7 +66,7 @@ fn run(clients: usize, mib_per_second: u32) -> Counts {
                 Client::Queued { id, deadline } => (Some(id), deadline),
                 Client::Resting { .. } | Client::Served => continue,
             };
-            *client = match id.map(|id| (id, schedule.turn(now, id, None))) {
+            *client = match id.map(|id| (id, schedule.poll_turn(now, id, None))) {
                 Some((id, Turn::Wait)) => Client::Queued { id, deadline },
                 Some((id, Turn::Start)) => {
                     machine.push_back((number, id, deadline));
@@ -110,8 +110,8 @@ fn a_request_waits_for_half_of_its_time() {
     let mut schedule = Schedule::new(TIMEOUT);
     schedule.enqueue(now, WINDOW_BYTES_MIN, now + TIMEOUT).unwrap();
     let id = schedule.enqueue(now, MIB, now + TIMEOUT).unwrap();
-    assert_eq!(schedule.turn(now + TIMEOUT / 2 - STEP, id, None), Turn::Wait);
-    assert_eq!(schedule.turn(now + TIMEOUT / 2, id, None), Turn::Refused);
+    assert_eq!(schedule.poll_turn(now + TIMEOUT / 2 - STEP, id, None), Turn::Wait);
+    assert_eq!(schedule.poll_turn(now + TIMEOUT / 2, id, None), Turn::Refused);
     assert_eq!(schedule.reserve(now, WAITING_BYTES_MAX, now + TIMEOUT), Ok(()));
 }
 
@@ -139,7 +139,7 @@ fn a_request_that_cannot_meet_its_deadline_does_not_start() {
     schedule.leave(now, slow);
     let turn = |schedule: &mut Schedule, time: Duration| {
         let id = schedule.enqueue(now, MIB, now + time).unwrap();
-        let turn = schedule.turn(now, id, None);
+        let turn = schedule.poll_turn(now, id, None);
         schedule.step_aside(now, id);
         turn
     };

@@ -11,7 +11,7 @@ pub(super) fn invalid(message: impl Into<String>) -> Refusal {
     Refusal::definite(ErrorKind::InvalidRequest, message)
 }
 
-pub(super) fn context(context: Option<&RequestContext>) -> Result<(), Refusal> {
+pub(super) fn check_context(context: Option<&RequestContext>) -> Result<(), Refusal> {
     let Some(context) = context else { return Err(invalid("the request has no context")) };
     if context.session != 0 && context.sequence == 0 {
         return Err(invalid("sequence numbers of a session begin with 1"));
@@ -38,8 +38,8 @@ pub(super) fn group_with_lease(
     lease: u64,
     shards: &Shards,
 ) -> Result<GroupId, Refusal> {
-    if lease != 0 && group != shards.first() {
-        return Err(SpansGroups { first: shards.first(), other: group }.into());
+    if lease != 0 && group != shards.first_group() {
+        return Err(SpansGroups { first: shards.first_group(), other: group }.into());
     }
     Ok(group)
 }
@@ -50,15 +50,15 @@ pub(super) fn forbid_forwarding(context: &mut Option<RequestContext>) {
     }
 }
 
-pub(super) fn key(key: &[u8], limits: &Limits) -> Result<(), Refusal> {
+pub(super) fn check_key(key: &[u8], limits: &Limits) -> Result<(), Refusal> {
     at_most("key-bytes", key.len(), limits.key_bytes_max)
 }
 
-pub(super) fn value(value: &[u8], limits: &Limits) -> Result<(), Refusal> {
+pub(super) fn check_value(value: &[u8], limits: &Limits) -> Result<(), Refusal> {
     at_most("value-bytes", value.len(), limits.value_bytes_max)
 }
 
-pub(super) fn lease(lease: u64) -> Result<(), Refusal> {
+pub(super) fn check_lease(lease: u64) -> Result<(), Refusal> {
     if lease == 0 {
         return Err(invalid("the request names no lease"));
     }

@@ -24,11 +24,11 @@ impl Operation for GetRequest {
     }
 
     fn check(&self, limits: &Limits) -> Result<(), Refusal> {
-        check::context(self.context.as_ref())?;
+        check::check_context(self.context.as_ref())?;
         if ReadMode::try_from(self.mode).is_err() {
             return Err(check::invalid(format!("read mode {} does not exist", self.mode)));
         }
-        check::key(&self.key, limits)
+        check::check_key(&self.key, limits)
     }
 
     fn served_by(&self) -> ServedBy {
@@ -72,9 +72,9 @@ impl Operation for PutRequest {
     }
 
     fn check(&self, limits: &Limits) -> Result<(), Refusal> {
-        check::context(self.context.as_ref())?;
-        check::key(&self.key, limits)?;
-        check::value(&self.value, limits)
+        check::check_context(self.context.as_ref())?;
+        check::check_key(&self.key, limits)?;
+        check::check_value(&self.value, limits)
     }
 
     fn served_by(&self) -> ServedBy {
@@ -87,7 +87,7 @@ impl Operation for PutRequest {
 
     fn ask(&self, _config: &ApiConfig) -> Result<Ask, Refusal> {
         let put = Put { key: self.key.clone(), value: self.value.clone(), lease: self.lease };
-        Ok(write::ask(self.context, Command::Put(put)))
+        Ok(write::to_node_request(self.context, Command::Put(put)))
     }
 
     fn reply(
@@ -95,7 +95,7 @@ impl Operation for PutRequest {
         answered: Answered,
         reply_context: ReplyContext,
     ) -> Result<PutResponse, Refusal> {
-        let applied = write::applied(self.context, answered, reply_context)?;
+        let applied = write::translate_answer(self.context, answered, reply_context)?;
         let previous = to_wire(&self.key, applied.outcome.previous);
         Ok(PutResponse { header: applied.header, previous })
     }
@@ -107,8 +107,8 @@ impl Operation for DeleteRequest {
     }
 
     fn check(&self, limits: &Limits) -> Result<(), Refusal> {
-        check::context(self.context.as_ref())?;
-        check::key(&self.key, limits)
+        check::check_context(self.context.as_ref())?;
+        check::check_key(&self.key, limits)
     }
 
     fn served_by(&self) -> ServedBy {
@@ -121,7 +121,7 @@ impl Operation for DeleteRequest {
 
     fn ask(&self, _config: &ApiConfig) -> Result<Ask, Refusal> {
         let delete = Delete { key: self.key.clone() };
-        Ok(write::ask(self.context, Command::Delete(delete)))
+        Ok(write::to_node_request(self.context, Command::Delete(delete)))
     }
 
     fn reply(
@@ -129,7 +129,7 @@ impl Operation for DeleteRequest {
         answered: Answered,
         reply_context: ReplyContext,
     ) -> Result<DeleteResponse, Refusal> {
-        let applied = write::applied(self.context, answered, reply_context)?;
+        let applied = write::translate_answer(self.context, answered, reply_context)?;
         let previous = to_wire(&self.key, applied.outcome.previous);
         Ok(DeleteResponse { header: applied.header, previous })
     }
@@ -141,10 +141,10 @@ impl Operation for CompareAndSetRequest {
     }
 
     fn check(&self, limits: &Limits) -> Result<(), Refusal> {
-        check::context(self.context.as_ref())?;
-        check::key(&self.key, limits)?;
-        self.expected.as_ref().map_or(Ok(()), |expected| check::value(expected, limits))?;
-        check::value(&self.value, limits)
+        check::check_context(self.context.as_ref())?;
+        check::check_key(&self.key, limits)?;
+        self.expected.as_ref().map_or(Ok(()), |expected| check::check_value(expected, limits))?;
+        check::check_value(&self.value, limits)
     }
 
     fn served_by(&self) -> ServedBy {
@@ -161,7 +161,7 @@ impl Operation for CompareAndSetRequest {
             expected: self.expected.clone(),
             value: self.value.clone(),
         };
-        Ok(write::ask(self.context, Command::CompareAndSet(compare_and_set)))
+        Ok(write::to_node_request(self.context, Command::CompareAndSet(compare_and_set)))
     }
 
     fn reply(
@@ -169,7 +169,7 @@ impl Operation for CompareAndSetRequest {
         answered: Answered,
         reply_context: ReplyContext,
     ) -> Result<CompareAndSetResponse, Refusal> {
-        let applied = write::applied(self.context, answered, reply_context)?;
+        let applied = write::translate_answer(self.context, answered, reply_context)?;
         Ok(CompareAndSetResponse {
             header: applied.header,
             swapped: applied.held,
@@ -184,9 +184,9 @@ impl Operation for AppendRequest {
     }
 
     fn check(&self, limits: &Limits) -> Result<(), Refusal> {
-        check::context(self.context.as_ref())?;
-        check::key(&self.key, limits)?;
-        check::value(&self.suffix, limits)
+        check::check_context(self.context.as_ref())?;
+        check::check_key(&self.key, limits)?;
+        check::check_value(&self.suffix, limits)
     }
 
     fn served_by(&self) -> ServedBy {
@@ -203,7 +203,7 @@ impl Operation for AppendRequest {
             suffix: self.suffix.clone(),
             value_bytes_max: config.limits.value_bytes_max as u64,
         };
-        Ok(write::ask(self.context, Command::Append(append)))
+        Ok(write::to_node_request(self.context, Command::Append(append)))
     }
 
     fn reply(
@@ -211,7 +211,7 @@ impl Operation for AppendRequest {
         answered: Answered,
         reply_context: ReplyContext,
     ) -> Result<AppendResponse, Refusal> {
-        let applied = write::applied(self.context, answered, reply_context)?;
+        let applied = write::translate_answer(self.context, answered, reply_context)?;
         let previous = to_wire(&self.key, applied.outcome.previous);
         Ok(AppendResponse { header: applied.header, previous })
     }

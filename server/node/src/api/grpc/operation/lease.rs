@@ -22,7 +22,7 @@ impl Operation for GrantLeaseRequest {
     }
 
     fn check(&self, limits: &Limits) -> Result<(), Refusal> {
-        check::context(self.context.as_ref())?;
+        check::check_context(self.context.as_ref())?;
         let millis = |ttl: Duration| u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
         let (min, max) = (millis(limits.lease_ttl_min), millis(limits.lease_ttl_max));
         if self.ttl_ms < min {
@@ -41,11 +41,11 @@ impl Operation for GrantLeaseRequest {
     }
 
     fn group(&self, shards: &Shards) -> Result<GroupId, Refusal> {
-        Ok(shards.first())
+        Ok(shards.first_group())
     }
 
     fn ask(&self, _config: &ApiConfig) -> Result<Ask, Refusal> {
-        Ok(write::ask(self.context, Command::GrantLease(GrantLease::new(self.ttl_ms))))
+        Ok(write::to_node_request(self.context, Command::GrantLease(GrantLease::new(self.ttl_ms))))
     }
 
     fn reply(
@@ -53,7 +53,7 @@ impl Operation for GrantLeaseRequest {
         answered: Answered,
         reply_context: ReplyContext,
     ) -> Result<GrantLeaseResponse, Refusal> {
-        let applied = write::applied(self.context, answered, reply_context)?;
+        let applied = write::translate_answer(self.context, answered, reply_context)?;
         let lease = applied.outcome.revision;
         Ok(GrantLeaseResponse { header: applied.header, lease, ttl_ms: self.ttl_ms })
     }
@@ -68,8 +68,8 @@ impl Operation for KeepAliveRequest {
     }
 
     fn check(&self, _limits: &Limits) -> Result<(), Refusal> {
-        check::context(self.context.as_ref())?;
-        check::lease(self.lease)
+        check::check_context(self.context.as_ref())?;
+        check::check_lease(self.lease)
     }
 
     fn served_by(&self) -> ServedBy {
@@ -77,7 +77,7 @@ impl Operation for KeepAliveRequest {
     }
 
     fn group(&self, shards: &Shards) -> Result<GroupId, Refusal> {
-        Ok(shards.first())
+        Ok(shards.first_group())
     }
 
     fn ask(&self, _config: &ApiConfig) -> Result<Ask, Refusal> {
@@ -104,8 +104,8 @@ impl Operation for RevokeLeaseRequest {
     }
 
     fn check(&self, _limits: &Limits) -> Result<(), Refusal> {
-        check::context(self.context.as_ref())?;
-        check::lease(self.lease)
+        check::check_context(self.context.as_ref())?;
+        check::check_lease(self.lease)
     }
 
     fn served_by(&self) -> ServedBy {
@@ -113,12 +113,12 @@ impl Operation for RevokeLeaseRequest {
     }
 
     fn group(&self, shards: &Shards) -> Result<GroupId, Refusal> {
-        Ok(shards.first())
+        Ok(shards.first_group())
     }
 
     fn ask(&self, _config: &ApiConfig) -> Result<Ask, Refusal> {
         let revoke = RevokeLease { lease: self.lease };
-        Ok(write::ask(self.context, Command::RevokeLease(revoke)))
+        Ok(write::to_node_request(self.context, Command::RevokeLease(revoke)))
     }
 
     fn reply(
@@ -126,7 +126,7 @@ impl Operation for RevokeLeaseRequest {
         answered: Answered,
         reply_context: ReplyContext,
     ) -> Result<RevokeLeaseResponse, Refusal> {
-        let applied = write::applied(self.context, answered, reply_context)?;
+        let applied = write::translate_answer(self.context, answered, reply_context)?;
         Ok(RevokeLeaseResponse { header: applied.header })
     }
 }

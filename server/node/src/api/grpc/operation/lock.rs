@@ -15,9 +15,9 @@ impl Operation for LockRequest {
     }
 
     fn check(&self, limits: &Limits) -> Result<(), Refusal> {
-        check::context(self.context.as_ref())?;
-        check::lease(self.lease)?;
-        check::key(&self.name, limits)
+        check::check_context(self.context.as_ref())?;
+        check::check_lease(self.lease)?;
+        check::check_key(&self.name, limits)
     }
 
     fn served_by(&self) -> ServedBy {
@@ -25,12 +25,12 @@ impl Operation for LockRequest {
     }
 
     fn group(&self, shards: &Shards) -> Result<GroupId, Refusal> {
-        Ok(shards.first())
+        Ok(shards.first_group())
     }
 
     fn ask(&self, _config: &ApiConfig) -> Result<Ask, Refusal> {
         let lock = Lock { name: self.name.clone(), lease: self.lease };
-        Ok(write::ask(self.context, Command::Lock(lock)))
+        Ok(write::to_node_request(self.context, Command::Lock(lock)))
     }
 
     fn reply(
@@ -38,7 +38,7 @@ impl Operation for LockRequest {
         answered: Answered,
         reply_context: ReplyContext,
     ) -> Result<LockResponse, Refusal> {
-        let applied = write::applied(self.context, answered, reply_context)?;
+        let applied = write::translate_answer(self.context, answered, reply_context)?;
         let holder = applied.outcome.holder.unwrap_or_default();
         Ok(LockResponse {
             header: applied.header,
@@ -55,8 +55,8 @@ impl Operation for UnlockRequest {
     }
 
     fn check(&self, limits: &Limits) -> Result<(), Refusal> {
-        check::context(self.context.as_ref())?;
-        check::key(&self.name, limits)
+        check::check_context(self.context.as_ref())?;
+        check::check_key(&self.name, limits)
     }
 
     fn served_by(&self) -> ServedBy {
@@ -64,12 +64,12 @@ impl Operation for UnlockRequest {
     }
 
     fn group(&self, shards: &Shards) -> Result<GroupId, Refusal> {
-        Ok(shards.first())
+        Ok(shards.first_group())
     }
 
     fn ask(&self, _config: &ApiConfig) -> Result<Ask, Refusal> {
         let unlock = Unlock { name: self.name.clone(), token: self.token };
-        Ok(write::ask(self.context, Command::Unlock(unlock)))
+        Ok(write::to_node_request(self.context, Command::Unlock(unlock)))
     }
 
     fn reply(
@@ -77,7 +77,7 @@ impl Operation for UnlockRequest {
         answered: Answered,
         reply_context: ReplyContext,
     ) -> Result<UnlockResponse, Refusal> {
-        let applied = write::applied(self.context, answered, reply_context)?;
+        let applied = write::translate_answer(self.context, answered, reply_context)?;
         Ok(UnlockResponse { header: applied.header, released: applied.held })
     }
 }

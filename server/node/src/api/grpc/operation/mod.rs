@@ -126,7 +126,7 @@ trait Operation: KvRequest {
 }
 
 /// The kind of access of a request.
-pub(super) fn access(request: &Request) -> Access {
+pub(super) fn access_kind(request: &Request) -> Access {
     fn of<O: Operation>(_: &O) -> Access {
         O::ACCESS
     }
@@ -135,16 +135,16 @@ pub(super) fn access(request: &Request) -> Access {
 
 /// The error of a request whose answer of this size was dropped. It is definite if the request changed nothing, such as
 /// a read-only transaction outside of a session; a session would record even that.
-pub(super) fn unread(request: &Request, bytes: usize) -> Refusal {
+pub(super) fn dropped_reply_error(request: &Request, bytes: usize) -> Refusal {
     use proto::kv::txn_operation::Operation::Get;
     let only_reads = matches!(request, Request::Txn(txn)
         if txn.context.is_some_and(|context| context.session == 0)
             && txn.then.iter().chain(&txn.otherwise).all(|it| matches!(it.operation, Some(Get(_)))));
-    Refusal::unread(if only_reads { Access::Read } else { access(request) }, bytes)
+    Refusal::reply_dropped(if only_reads { Access::Read } else { access_kind(request) }, bytes)
 }
 
 /// The label of a request in the metrics.
-pub(super) fn label(request: &Request) -> Label {
+pub(super) fn metric_label(request: &Request) -> Label {
     match request {
         Request::OpenSession(_) => Label::OpenSession,
         Request::Get(_) => Label::Get,
@@ -173,7 +173,7 @@ pub(super) fn served_by(request: &Request) -> ServedBy {
 }
 
 /// The group of a request's keys. Refuses requests for several groups.
-pub(super) fn group(request: &Request, shards: &Shards) -> Result<GroupId, Refusal> {
+pub(super) fn group_of(request: &Request, shards: &Shards) -> Result<GroupId, Refusal> {
     on_any!(request, operation => operation.group(shards))
 }
 
@@ -188,12 +188,12 @@ pub(super) fn is_part(request: &Request) -> bool {
 }
 
 /// The request to the node.
-pub(super) fn ask(request: &Request, config: &ApiConfig) -> Result<Ask, Refusal> {
+pub(super) fn to_node_request(request: &Request, config: &ApiConfig) -> Result<Ask, Refusal> {
     on_any!(request, operation => operation.ask(config))
 }
 
 /// Translates the node's answer for the client.
-pub(super) fn reply(
+pub(super) fn to_response(
     request: &Request,
     answered: Answered,
     reply_context: ReplyContext,

@@ -19,7 +19,7 @@ impl Operation for ScanRequest {
     }
 
     fn check(&self, limits: &Limits) -> Result<(), Refusal> {
-        check::context(self.context.as_ref())?;
+        check::check_context(self.context.as_ref())?;
         if ReadMode::try_from(self.mode).is_err() {
             return Err(check::invalid(format!("read mode {} does not exist", self.mode)));
         }
@@ -35,7 +35,7 @@ impl Operation for ScanRequest {
     }
 
     fn group(&self, shards: &Shards) -> Result<GroupId, Refusal> {
-        Ok(shards.first())
+        Ok(shards.first_group())
     }
 
     fn is_for_all_groups(&self) -> bool {
@@ -94,8 +94,8 @@ pub(in super::super) fn scanned(found: Vec<(Bytes, Versioned)>) -> Vec<KeyValue>
 pub(in super::super) fn whole_range(shards: &Shards) -> Result<GroupId, Refusal> {
     let mut others = shards.groups().skip(1);
     match others.next() {
-        None => Ok(shards.first()),
-        Some(other) => Err(SpansGroups { first: shards.first(), other }.into()),
+        None => Ok(shards.first_group()),
+        Some(other) => Err(SpansGroups { first: shards.first_group(), other }.into()),
     }
 }
 
@@ -111,12 +111,12 @@ pub(in super::super) fn key_range(
         }
         (None, None) => Ok(KeyRange::all()),
         (None, Some(prefix)) => {
-            check::key(prefix, limits)?;
+            check::check_key(prefix, limits)?;
             Ok(KeyRange::prefix(prefix))
         }
         (Some(range), None) => {
             for bound in [&range.start, &range.end].into_iter().flatten() {
-                check::key(&bound.key, limits)?;
+                check::check_key(&bound.key, limits)?;
             }
             if let (Some(start), Some(end)) = (&range.start, &range.end)
                 && start.key > end.key

@@ -32,7 +32,7 @@ impl Operation for OpenSessionRequest {
 
     fn group(&self, shards: &Shards) -> Result<GroupId, Refusal> {
         if !is_part(self) {
-            return Ok(shards.first());
+            return Ok(shards.first_group());
         }
         // The group may be too new for this node's map.
         let is_unknown = shards.members(GroupId(self.group)).is_empty();
@@ -61,7 +61,7 @@ impl Operation for OpenSessionRequest {
             SessionStep::Keep => Command::KeepSession(KeepSession { id }),
             SessionStep::Close => Command::CloseSession(CloseSession { id }),
         };
-        Ok(write::ask(None, command))
+        Ok(write::to_node_request(None, command))
     }
 
     fn reply(
@@ -70,7 +70,7 @@ impl Operation for OpenSessionRequest {
         reply_context: ReplyContext,
     ) -> Result<OpenSessionResponse, Refusal> {
         let context = RequestContext { session: self.session, ..RequestContext::default() };
-        let applied = write::applied(Some(context), answered, reply_context)?;
+        let applied = write::translate_answer(Some(context), answered, reply_context)?;
         let session = match self.session {
             0 => applied.outcome.revision,
             chosen => chosen,

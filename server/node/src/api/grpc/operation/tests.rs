@@ -25,7 +25,7 @@ fn config() -> ApiConfig {
         storage: "memory",
         mode: Mode::Replicated,
         directory: Directory::new(BTreeMap::new()),
-        shards: ShardMapCache::new(ShardMap::first(&[NodeId(1)].into(), 1)).unwrap(),
+        shards: ShardMapCache::new(ShardMap::initial(&[NodeId(1)].into(), 1)).unwrap(),
         limits: Limits::STANDARD,
         tick: Duration::from_millis(50),
         metrics: Default::default(),
@@ -40,7 +40,7 @@ fn refused(request: impl Into<Request>, kind: ErrorKind, words: &str) {
     assert_eq!((refusal.kind, refusal.indefinite), (kind, false), "{refusal:?}");
     assert!(refusal.message.contains(words), "{refusal:?}");
     // A request that was not checked does not cause a panic either.
-    let _ = ask(&request, &config());
+    let _ = to_node_request(&request, &config());
 }
 
 #[track_caller]
@@ -138,7 +138,7 @@ fn a_forwarded_request_is_not_forwarded_again() {
 #[test]
 fn requests_for_several_groups_are_refused() {
     let nodes = (1..=3).map(NodeId).collect();
-    let shards = |count| Shards::new(ShardMap::first(&nodes, count)).unwrap();
+    let shards = |count| Shards::new(ShardMap::initial(&nodes, count)).unwrap();
     let (one, many) = (shards(1), shards(8));
     let keys: Vec<Bytes> = (0..200).map(|index| Bytes::from(format!("{index}"))).collect();
     let in_group = |id| -> Vec<&Bytes> {
@@ -156,16 +156,16 @@ fn requests_for_several_groups_are_refused() {
             .collect(),
         ..TxnRequest::default()
     };
-    let kind = |request: Request| match group(&request, &many) {
+    let kind = |request: Request| match group_of(&request, &many) {
         Ok(group) => Ok(group.0),
         Err(refusal) => Err((refusal.kind, refusal.indefinite)),
     };
     let spans = Err((ErrorKind::SpansGroups, false));
     assert_eq!(kind(txn(&other[..2], 0).into()), Ok(5));
     assert_eq!(kind(txn(&[first[0], other[0]], 0).into()), spans);
-    assert_eq!(group(&txn(&[first[0], other[0]], 0).into(), &one).unwrap(), GroupId(0));
+    assert_eq!(group_of(&txn(&[first[0], other[0]], 0).into(), &one).unwrap(), GroupId(0));
     assert_eq!(whole_range(&many).unwrap_err().kind, ErrorKind::SpansGroups);
-    assert_eq!(group(&ScanRequest::default().into(), &one).unwrap(), GroupId(0));
+    assert_eq!(group_of(&ScanRequest::default().into(), &one).unwrap(), GroupId(0));
     // Leases are in the first group.
     let put = |key: &Bytes| PutRequest { key: key.clone(), lease: 9, ..PutRequest::default() };
     assert_eq!(kind(put(first[0]).into()), Ok(0));

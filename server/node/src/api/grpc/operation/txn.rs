@@ -22,7 +22,7 @@ impl Operation for TxnRequest {
     }
 
     fn check(&self, limits: &Limits) -> Result<(), Refusal> {
-        check::context(self.context.as_ref())?;
+        check::check_context(self.context.as_ref())?;
         let operations = self.compare.len() + self.then.len() + self.otherwise.len();
         check::at_most("txn-operations", operations, limits.txn_operations_max)?;
         let mut bytes = 0;
@@ -55,7 +55,7 @@ impl Operation for TxnRequest {
         };
         let compare = self.compare.iter().map(condition).collect::<Result<_, _>>()?;
         let txn = Txn { compare, then: steps(&self.then)?, otherwise: steps(&self.otherwise)? };
-        Ok(write::ask(self.context, Command::Txn(txn)))
+        Ok(write::to_node_request(self.context, Command::Txn(txn)))
     }
 
     fn reply(
@@ -63,7 +63,7 @@ impl Operation for TxnRequest {
         answered: Answered,
         reply_context: ReplyContext,
     ) -> Result<TxnResponse, Refusal> {
-        let applied = write::applied(self.context, answered, reply_context)?;
+        let applied = write::translate_answer(self.context, answered, reply_context)?;
         let performed = if applied.held { &self.then } else { &self.otherwise };
         let results = performed.iter().zip(applied.outcome.results).map(|(operation, result)| {
             let found = key(operation).and_then(|key| to_wire(key, result.found));
@@ -86,7 +86,7 @@ fn incomplete(what: &str) -> Refusal {
 }
 
 fn check_comparison(comparison: &kv::Comparison, limits: &Limits) -> Result<usize, Refusal> {
-    check::key(&comparison.key, limits)?;
+    check::check_key(&comparison.key, limits)?;
     if kv::Relation::try_from(comparison.relation).is_err() {
         let relation = comparison.relation;
         return Err(check::invalid(format!("relation {relation} does not exist")));
@@ -102,14 +102,14 @@ fn check_comparison(comparison: &kv::Comparison, limits: &Limits) -> Result<usiz
 fn check_operation(operation: &kv::TxnOperation, limits: &Limits) -> Result<usize, Refusal> {
     use txn_operation::Operation;
     let key = key(operation).ok_or_else(|| incomplete("an operation"))?;
-    check::key(key, limits)?;
+    check::check_key(key, limits)?;
     let empty = Bytes::new();
     let value = match &operation.operation {
         Some(Operation::Put(put)) => &put.value,
         Some(Operation::Append(append)) => &append.suffix,
         Some(Operation::Get(_) | Operation::Delete(_)) | None => &empty,
     };
-    check::value(value, limits)?;
+    check::check_value(value, limits)?;
     Ok(key.len() + value.len())
 }
 

@@ -17,13 +17,13 @@ pub(super) struct Applied {
 }
 
 /// The request to the node to apply a command.
-pub(super) fn ask(context: Option<RequestContext>, command: Command) -> Ask {
+pub(super) fn to_node_request(context: Option<RequestContext>, command: Command) -> Ask {
     let RequestContext { session, sequence, no_forward: _ } = context.unwrap_or_default();
     Ask::Write(LogCommand::new(session, sequence, command))
 }
 
 /// Translates the node's answer to a write.
-pub(super) fn applied(
+pub(super) fn translate_answer(
     context: Option<RequestContext>,
     answered: Answered,
     reply_context: ReplyContext,

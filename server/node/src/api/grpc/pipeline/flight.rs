@@ -71,7 +71,7 @@ impl Flights {
     }
 
     /// The tags of the requests that have timed out, in order.
-    pub(super) fn late(&self, now: Instant) -> Vec<u64> {
+    pub(super) fn timed_out_tags(&self, now: Instant) -> Vec<u64> {
         let late = self.by_tag.iter().filter(|(_, flight)| flight.budget.deadline <= now);
         let mut late: Vec<u64> = late.map(|(tag, _)| *tag).collect();
         late.sort_unstable();

@@ -109,7 +109,7 @@ impl Stream for PipelineStream {
             this.is_closing = true;
         }
         work.take_answers(Some(cx));
-        work.begin(cx.waker());
+        work.start_waiting_requests(cx.waker());
         if !this.is_closing
             && let Err(status) = Self::read(&mut this.requests, work, cx)
         {
@@ -120,7 +120,7 @@ impl Stream for PipelineStream {
             let now = Instant::now();
             work.expire_late(now);
             work.try_again(now);
-            work.begin(cx.waker());
+            work.start_waiting_requests(cx.waker());
         }
         let frame = work.next_frame();
         let is_under_way = work.is_under_way();

@@ -74,7 +74,7 @@ impl Work {
             waiting: VecDeque::new(),
             overloads: Vec::new(),
             flights: Flights::default(),
-            admitted: api.admission.counter(),
+            admitted: api.admission.empty_guard(),
             replies: Arc::new(Replies::new(account)),
             outgoing: VecDeque::new(),
             outgoing_bytes: 0,
@@ -114,21 +114,25 @@ impl Work {
             let Some(flight) = self.flights.get_mut(tag) else { continue };
             let request = &flight.request;
             let result = match (arrived, flight.state) {
-                (Arrived::Here(answer), _) => self.api.reply(request, flight.group, answer),
+                (Arrived::Here(answer), _) => {
+                    self.api.translate_answer(request, flight.group, answer)
+                }
                 (Arrived::Everywhere(result), _) => result,
-                (Arrived::NoRoom { bytes }, _) => match operation::unread(request, bytes) {
-                    refusal if refusal.indefinite => Err(refusal),
-                    _ => {
-                        flight.state = FlightState::Unread { bytes };
-                        continue;
+                (Arrived::NoRoom { bytes }, _) => {
+                    match operation::dropped_reply_error(request, bytes) {
+                        refusal if refusal.indefinite => Err(refusal),
+                        _ => {
+                            flight.state = FlightState::Unread { bytes };
+                            continue;
+                        }
                     }
-                },
+                }
                 (Arrived::Leader(Ok(Response::Error(error))), _) => {
                     Err(Refusal::from_leader(error))
                 }
                 (Arrived::Leader(Ok(response)), _) => Ok(response),
                 (Arrived::Leader(Err(cut)), FlightState::Leader(leader)) => {
-                    Err(Refusal::from_cut(operation::access(request), leader, &cut))
+                    Err(Refusal::from_cut(operation::access_kind(request), leader, &cut))
                 }
                 // The answer belongs to an earlier attempt, whose outcome was settled then.
                 (
@@ -180,11 +184,11 @@ impl Work {
             self.replies.release(tag);
         }
         self.admitted.leave(1);
-        let label = operation::label(&flight.request);
+        let label = operation::metric_label(&flight.request);
         let metrics = self.api.metrics_of(flight.group);
         metrics.operation(label, now.saturating_duration_since(flight.began));
         if result.is_err() {
-            metrics.failure(label);
+            metrics.record_failure(label);
         }
         self.respond(flight.id, result, charge);
     }
@@ -216,12 +220,12 @@ impl Work {
                 Err(overload) => self.overloads.push((request.id, overload)),
             }
         }
-        self.begin(waker);
+        self.start_waiting_requests(waker);
     }
 
     /// Starts waiting requests in their order, as long as there is room. `waker` is woken when it
     /// is the turn of a large request that has to wait.
-    pub(super) fn begin(&mut self, waker: &Waker) {
+    pub(super) fn start_waiting_requests(&mut self, waker: &Waker) {
         if self.waiting.is_empty() {
             return;
         }
@@ -274,7 +278,7 @@ impl Work {
             return Err(Refusal::definite(denial.kind, denial.message));
         }
         self.api.layers.request(&mut request);
-        let group = self.api.admissible(&request, shards)?;
+        let group = self.api.validate_request(&request, shards)?;
         self.admitted.enter()?;
         Ok((request, group))
     }
@@ -290,19 +294,21 @@ impl Work {
             let group = flight.group;
             let replica = match looked_up {
                 Some((known, replica)) if known == group => replica,
-                Some(_) | None => self.api.leaders.replica(group),
+                Some(_) | None => self.api.leaders.local_leadership(group),
             };
             looked_up = Some((group, replica));
             match self.api.route(&flight.request, group, replica) {
-                Route::Here => match operation::ask(&flight.request, &self.api.config) {
-                    Ok(ask) => {
-                        flight.state = FlightState::Here;
-                        batch.push((tag, group, ask));
+                Route::Here => {
+                    match operation::to_node_request(&flight.request, &self.api.config) {
+                        Ok(ask) => {
+                            flight.state = FlightState::Here;
+                            batch.push((tag, group, ask));
+                        }
+                        Err(refusal) => refused.push((tag, refusal)),
                     }
-                    Err(refusal) => refused.push((tag, refusal)),
-                },
+                }
                 Route::Leader(leader) => {
-                    let Some(pipeline) = self.api.forwarding.to(leader) else {
+                    let Some(pipeline) = self.api.forwarding.pipeline_to(leader) else {
                         let refusal = Refusal::leader_unreachable(leader);
                         self.api.learn_from_refusal(&flight.request, group, leader, &refusal);
                         refused.push((tag, refusal));
@@ -318,7 +324,7 @@ impl Work {
                         tag,
                     };
                     if let Err(cut) = self.api.layers.forward(&pipeline, forwarded) {
-                        let access = operation::access(&flight.request);
+                        let access = operation::access_kind(&flight.request);
                         refused.push((tag, Refusal::from_cut(access, leader, &cut)));
                     }
                 }
@@ -330,7 +336,7 @@ impl Work {
                     tokio::spawn(async move {
                         let work = api.perform_everywhere(&request, deadline);
                         let answer = tokio::time::timeout_at(deadline.into(), work).await;
-                        let late = |_| Err(Refusal::timeout(operation::access(&request)));
+                        let late = |_| Err(Refusal::timeout(operation::access_kind(&request)));
                         replies.answer_of_all(tag, answer.unwrap_or_else(late));
                     });
                 }
@@ -353,13 +359,13 @@ impl Work {
         for (id, overload) in due.collect::<Vec<_>>() {
             self.respond(id, Err(overload.refusal), None);
         }
-        for tag in self.flights.late(now) {
+        for tag in self.flights.timed_out_tags(now) {
             let Some(flight) = self.flights.get_mut(tag) else { continue };
             let refusal = match flight.state {
                 FlightState::Parked => Refusal::not_leader(None),
-                FlightState::Unread { bytes } => Refusal::unread(Access::Read, bytes),
+                FlightState::Unread { bytes } => Refusal::reply_dropped(Access::Read, bytes),
                 FlightState::Here | FlightState::Leader(_) | FlightState::Everywhere => {
-                    Refusal::timeout(operation::access(&flight.request))
+                    Refusal::timeout(operation::access_kind(&flight.request))
                 }
             };
             self.finish(tag, Err(refusal), None, now);
@@ -394,7 +400,7 @@ impl Work {
         let shards = self.api.shards();
         parked.retain(|&tag| {
             let Some(flight) = self.flights.get_mut(tag) else { return false };
-            match operation::group(&flight.request, &shards) {
+            match operation::group_of(&flight.request, &shards) {
                 Ok(group) => {
                     flight.group = group;
                     true

@@ -22,17 +22,20 @@ fn keys() -> impl Iterator<Item = Bytes> {
 }
 
 fn before() -> ShardMap {
-    ShardMap::first(&BTreeSet::from([NodeId(1)]), 2)
+    ShardMap::initial(&BTreeSet::from([NodeId(1)]), 2)
 }
 
 fn moving() -> ShardMap {
-    let begun = before().begin(&Placement::new(), &BTreeSet::from([NodeId(1)]), |_| "a".into());
-    begun.unwrap().at(MigrationStage::Moving)
+    let begun =
+        before().with_migration_started(&Placement::new(), &BTreeSet::from([NodeId(1)]), |_| {
+            "a".into()
+        });
+    begun.unwrap().with_stage(MigrationStage::Moving)
 }
 
 /// Group 0 has handed its keys to group 2 in migration 3, and group 1 has not.
 fn half_moved() -> ShardMap {
-    moving().hand_over().moved(GroupId(0), 0)
+    moving().hand_over().with_source_moved(GroupId(0), 0)
 }
 
 fn source(group: usize) -> Source {
@@ -83,7 +86,7 @@ fn check(map: ShardMap, served: [Served; 3], givers: [u32; 2], gaps: &[u32]) {
     let directory = tempfile::tempdir().unwrap();
     let states = states(directory.path(), served);
     let holders = KeyHolders::new(map, &states).unwrap();
-    let found = holders.gaps();
+    let found = holders.describe_gaps();
     let is_named = |(gap, group): (&String, &u32)| gap.contains(&format!("0 and {group}"));
     assert!(found.len() == gaps.len() && found.iter().zip(gaps).all(is_named), "{found:?}");
 
@@ -130,7 +133,12 @@ fn a_handover_that_is_complete_or_cancelled_is_no_gap() {
     let map = half_moved().hand_over();
     check(map.clone(), [kept(3, 0), kept(5, 1), both_parts()], [2, 2], &[]);
     let all = Some((5, union(&source(1).keep, &source(1).leaving)));
-    check(map.give_back().unwrap().returned(), [kept(3, 0), all, both_parts()], [2, 1], &[]);
+    check(
+        map.give_back().unwrap().with_keys_returned(),
+        [kept(3, 0), all, both_parts()],
+        [2, 1],
+        &[],
+    );
 }
 
 #[test]

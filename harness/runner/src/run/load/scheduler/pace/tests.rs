@@ -17,7 +17,7 @@ fn cut_off(steps: &[&str]) -> Pace {
     let mut pace = Pace::new(&plan, ms(60_000), [1, 2, 3].map(NodeId).to_vec(), true);
     (1..=3).for_each(|node| write(&mut pace, node, 100));
     pace.note_nodes(Some(NodeId(1)), &BTreeMap::new(), ms(100));
-    pace.begin(ms(3_000), Action::Install(0), ms(3_000));
+    pace.record_action_start(ms(3_000), Action::Install(0), ms(3_000));
     pace.note_fault(&record(None), ms(3_000));
     pace
 }
@@ -49,7 +49,7 @@ fn a_fault_lasts_until_another_node_serves_and_the_next_waits_for_all() {
     pace.note_nodes(Some(NodeId(2)), &BTreeMap::new(), ms(10_900));
     write(&mut pace, 2, 11_000);
     assert_eq!(heal(&pace), ms(11_500));
-    pace.begin(ms(3_500), Action::Heal(0), ms(11_500));
+    pace.record_action_start(ms(3_500), Action::Heal(0), ms(11_500));
     pace.note_fault(&record(Some(11_500)), ms(11_500));
     let next = |pace: &Pace| pace.due(ms(4_500), Action::Install(1));
     [2, 3].into_iter().for_each(|node| write(&mut pace, node, 12_000));
@@ -72,7 +72,7 @@ fn a_second_fault_in_a_row_waits_only_for_the_heal() {
     let mut pace = cut_off(&[FIRST, "3550ms for 1s: partition leader"]);
     pace.note_nodes(Some(NodeId(2)), &BTreeMap::new(), ms(4_400));
     write(&mut pace, 2, 4_500);
-    pace.begin(ms(3_500), Action::Heal(0), ms(5_000));
+    pace.record_action_start(ms(3_500), Action::Heal(0), ms(5_000));
     pace.note_fault(&record(Some(5_100)), ms(5_100));
     assert_eq!(pace.due(ms(3_550), Action::Install(1)), ms(5_150));
 }
