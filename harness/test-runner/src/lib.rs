@@ -78,7 +78,12 @@ impl Test {
 
     /// A test of the full tier. `::full_size` is appended to its name.
     pub fn full(name: &str, requirements: &[Requirement], body: impl FnOnce() + 'static) -> Test {
-        Test::ci(&format!("{name}::full_size"), requirements, body)
+        Test::ci(name, requirements, body).in_full_tier()
+    }
+
+    /// Moves one test of a list that shares its constructor to the full tier.
+    pub fn in_full_tier(self) -> Test {
+        Test { name: format!("{}::full_size", self.name), is_quick: false, ..self }
     }
 
     /// Marks a test that keeps the cores busy without a simulation, such as a benchmark.

@@ -24,7 +24,7 @@ pub(crate) fn tests() -> Vec<Test> {
             &[Namespaces, Python],
             those_that_hold_are_a_valid_check,
         ),
-        Test::ci(
+        Test::full(
             "assertions::a_search_has_a_finding_for_each",
             &[Simulation, Python],
             a_search_has_a_finding_for_each,

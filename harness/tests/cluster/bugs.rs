@@ -28,7 +28,7 @@ pub(crate) fn tests() -> Vec<Test> {
             &[Namespaces],
             a_proved_violation_ends_the_run,
         ),
-        Test::ci(
+        Test::full(
             "bugs::a_shrunk_scenario_fails_with_its_bug_only",
             &[],
             a_shrunk_scenario_fails_with_its_bug_only,

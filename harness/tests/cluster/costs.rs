@@ -18,8 +18,8 @@ pub(crate) fn tests() -> Vec<Test> {
         test("a_simulated_run_counts_exactly", a_simulated_run_counts_exactly),
         test("a_warm_up_is_left_out", a_warm_up_is_left_out),
         test("cpu_time_has_children_and_restarts", cpu_time_has_children_and_restarts),
-        test("nights_notice_each_cost", nights_notice_each_cost),
-        test("turns_need_no_earlier_night", turns_need_no_earlier_night),
+        test("nights_notice_each_cost", nights_notice_each_cost).in_full_tier(),
+        test("turns_need_no_earlier_night", turns_need_no_earlier_night).in_full_tier(),
     ]
 }
 

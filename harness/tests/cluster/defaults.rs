@@ -22,7 +22,7 @@ pub(crate) fn tests() -> Vec<Test> {
         simulated("an_exit_that_a_fault_excuses_ends_no_run", an_exit_that_a_fault_excuses),
         simulated("a_panic_that_quotes_the_disk_error_is_like_an_exit", panics_and_disk_errors),
         simulated("nodes_that_keep_no_data_are_not_restarted", nodes_that_keep_no_data),
-        simulated("nodes_that_flood_each_other_hang", nodes_that_flood_each_other),
+        simulated("nodes_that_flood_each_other_hang", nodes_that_flood_each_other).in_full_tier(),
         Test::ci("defaults::doctor_names_what_is_wrong", &[Python, Namespaces], doctor),
     ]
 }

@@ -29,7 +29,7 @@ pub(crate) fn tests() -> Vec<Test> {
             &[Simulation],
             a_step_that_cannot_work_says_why,
         ),
-        Test::ci("events::a_search_finds_a_short_window", &[Simulation], || {
+        Test::full("events::a_search_finds_a_short_window", &[Simulation], || {
             search_short_window(3);
         }),
         Test::full(

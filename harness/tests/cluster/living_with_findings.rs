@@ -13,11 +13,13 @@ use crate::common::install;
 pub(crate) fn tests() -> Vec<Test> {
     let test = |name, body: fn()| Test::ci(name, &[Simulation, Python], body);
     vec![
-        test("living_with_findings::a_finding_arrives_small", a_finding_arrives_small),
+        test("living_with_findings::a_finding_arrives_small", a_finding_arrives_small)
+            .in_full_tier(),
         test(
             "living_with_findings::an_adapter_file_limits_the_failover",
             an_adapter_file_limits_the_failover,
-        ),
+        )
+        .in_full_tier(),
         test("living_with_findings::doctor_finds_a_wrong_client", doctor_finds_a_wrong_client),
         test("living_with_findings::a_run_travels", a_run_travels),
         test(
@@ -27,11 +29,13 @@ pub(crate) fn tests() -> Vec<Test> {
         test(
             "living_with_findings::a_kept_test_outlives_its_event",
             a_kept_test_outlives_its_event,
-        ),
+        )
+        .in_full_tier(),
         test(
             "living_with_findings::an_entry_strikes_only_its_defect",
             an_entry_strikes_only_its_defect,
-        ),
+        )
+        .in_full_tier(),
         test(
             "living_with_findings::a_left_out_operation_is_not_tested",
             a_left_out_operation_is_not_tested,

@@ -22,7 +22,8 @@ pub(crate) fn tests() -> Vec<Test> {
             recovery_counts_from_the_heal,
         ),
         simulated("service_must_return_to_its_level", service_must_return_to_its_level),
-        simulated("the_timeout_does_not_shape_the_metrics", the_timeout_does_not_shape_the_metrics),
+        simulated("the_timeout_does_not_shape_the_metrics", the_timeout_does_not_shape_the_metrics)
+            .in_full_tier(),
     ]
 }
 

@@ -11,13 +11,13 @@ use crate::binary::TestFolder;
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-        Test::ci(
+        Test::full(
             "nights::a_search_tries_earlier_findings_again",
             &[Fuse, Clocks],
             a_search_tries_earlier_findings_again,
         ),
         Test::ci("nights::a_failure_outlasts_later_nights", &[], a_failure_outlasts_later_nights),
-        Test::ci(
+        Test::full(
             "nights::slow_elections_are_a_regression",
             &[Simulation],
             slow_elections_are_a_regression,

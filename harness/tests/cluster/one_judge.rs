@@ -18,7 +18,7 @@ pub(crate) fn tests() -> Vec<Test> {
     vec![
         simulated("every_source_has_the_same_row_for_a_crash", every_source_has_the_same_row),
         simulated("every_source_has_controls", every_source_has_controls),
-        simulated("a_documented_loss_is_no_crash_point", a_documented_loss),
+        simulated("a_documented_loss_is_no_crash_point", a_documented_loss).in_full_tier(),
         simulated("a_cluster_that_never_starts_fails_a_suite", a_cluster_that_never_starts),
         simulated("the_heal_of_a_disk_leaves_a_killed_node_down", a_kill_during_a_heal),
         real("a_hang_counts_although_it_does_not_repeat", a_rare_hang),

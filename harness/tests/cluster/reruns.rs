@@ -12,13 +12,13 @@ use crate::simulated::run_scenario;
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-        Test::ci("reruns::jobs_do_not_change_why", &[Simulation], || {
+        Test::full("reruns::jobs_do_not_change_why", &[Simulation], || {
             jobs_do_not_change(LOSS, "why --futures 2", 0)
         }),
         Test::ci("reruns::jobs_do_not_change_shrink", &[Simulation], || {
             jobs_do_not_change(LOSS, "shrink --runs 2", 0)
         }),
-        Test::ci("reruns::jobs_do_not_change_crash_points", &[Simulation], || {
+        Test::full("reruns::jobs_do_not_change_crash_points", &[Simulation], || {
             jobs_do_not_change(UNSYNCED, "crash-points", 1)
         }),
         Test::ci(

@@ -21,7 +21,7 @@ pub(crate) fn tests() -> Vec<Test> {
             a_night_passes_only_with_every_shard,
         ),
         Test::ci("shards::a_stopped_shard_continues", &[Simulation], a_stopped_shard_continues),
-        Test::ci(
+        Test::full(
             "shards::searches_share_findings_and_knowledge",
             &[Simulation],
             searches_share_findings_and_knowledge,

@@ -11,7 +11,7 @@ use crate::run_folder::RunFolder;
 /// The longest tests come first, so that none runs alone at the end.
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-        Test::ci(
+        Test::full(
             "simulated::a_violation_is_explained_and_shrunk",
             &[Simulation],
             a_violation_is_explained_and_shrunk,

@@ -11,7 +11,7 @@ use crate::grouping::Finding;
 
 /// The environment variable with a shell command that downloads the job's program and results.
 const FETCH_COMMAND: &str = "BREAKWATER_FETCH_COMMAND";
-/// The environment variable with the folder in which that command puts the content of `--out`.
+/// The environment variable with the folder in which [`FETCH_COMMAND`] puts the content of `--out`.
 const FETCHED_RESULTS: &str = "BREAKWATER_FETCHED_RESULTS";
 
 /// What the environment of a CI job says about the job. All fields are `None` outside of CI.

@@ -362,7 +362,8 @@ impl<'a, M: Model> Search<'a, M> {
         self.visited.insert(self.key.end(self.crashed.packed_counts()))
     }
 
-    /// Lets `op` take effect, now or at its recorded earlier place. None if that is a dead end.
+    /// Linearizes `op`, and returns the next state; `None` if the search must backtrack. An operation that
+    /// is marked `DEFERRED` leaves the state unchanged, because it is ordered at an earlier point.
     fn apply(&mut self, op: u32, state: &M::State) -> Option<M::State> {
         if op & DEFERRED != 0 {
             self.lift(op);

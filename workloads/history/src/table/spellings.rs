@@ -49,7 +49,7 @@ fn has_marker(value: &Value) -> bool {
     }
 }
 
-/// The spellings of a table so far.
+/// The text of the first cell with each key and number, so that two spellings of one value are refused.
 #[derive(Debug, Default)]
 pub(super) struct Spellings {
     /// A note about the first marker that was read as null.
