@@ -31,7 +31,6 @@ pub enum RemovalReason {
     /// Other data with all of its content, or with a later state, is durable.
     Replaced,
     /// The group has left this node, by a decision that its other members have stored.
-    #[cfg_attr(not(feature = "rocksdb"), expect(dead_code, reason = "no state is on disk"))]
     Released,
 }
 

@@ -120,7 +120,7 @@ impl DataDir {
 
 impl DataDir {
     /// The shard map, if this node has ever had one.
-    pub(crate) fn read_shards(&self) -> Result<Option<ShardMap>, DataDirError> {
+    pub fn read_shards(&self) -> Result<Option<ShardMap>, DataDirError> {
         let path = self.path.join(SHARDS_FILE);
         let Some(bytes) = read_if_there(&path)? else { return Ok(None) };
         let encoded = checked::decode_bytes(&bytes).map_err(damaged(&path))?;
@@ -131,18 +131,18 @@ impl DataDir {
     }
 
     /// Replaces the shard map. After a crash there is the old one or the new one.
-    pub(crate) fn write_shards(&self, map: &ShardMap) -> Result<(), DataDirError> {
+    pub fn write_shards(&self, map: &ShardMap) -> Result<(), DataDirError> {
         write_file(&self.path, SHARDS_FILE, &checked::encode_bytes(&map.encode_map()))
     }
 
     /// The record of the cluster's founders; none before the first start of this node.
-    pub(crate) fn read_founders(&self) -> Result<Option<FoundersRecord>, DataDirError> {
+    pub fn read_founders(&self) -> Result<Option<FoundersRecord>, DataDirError> {
         read_json(&self.path.join(FOUNDERS_FILE))
     }
 
     /// A function that stores the record, also after this is dropped. After a crash the old record
     /// or the new one is there.
-    pub(crate) fn keep_founders(&self) -> Keep {
+    pub fn keep_founders(&self) -> Keep {
         let directory = self.path.clone();
         let copy = self.log_owner_file();
         Box::new(move |record| {

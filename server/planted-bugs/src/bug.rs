@@ -122,7 +122,7 @@ bugs! {
 
 /// The bugs that random faults reveal in about one of a thousand simulated runs, or in fewer. They
 /// are the end of the table.
-pub(crate) const RARE_BUGS: &[Bug] = BUGS.split_at(Bug::ChangeClearsVote as usize).1;
+pub const RARE_BUGS: &[Bug] = BUGS.split_at(Bug::ChangeClearsVote as usize).1;
 
 impl Bug {
     /// The bug of this name.

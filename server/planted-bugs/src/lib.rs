@@ -44,7 +44,7 @@ mod replica;
 #[cfg(all(debug_assertions, feature = "plant"))]
 mod requests;
 
-pub(crate) use bug::RARE_BUGS;
+pub use bug::RARE_BUGS;
 pub use bug::{BUGS, Bug};
 #[cfg(all(debug_assertions, feature = "plant"))]
 pub use planted::Planted;

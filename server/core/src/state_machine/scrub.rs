@@ -11,7 +11,6 @@ pub struct ScrubStep {
     /// Has no effect: a step only reports damage.
     pub has_peers: bool,
     /// Whether disk space is short. If so, the step keeps no tables from being deleted after it has ended.
-    #[cfg_attr(not(feature = "rocksdb"), expect(dead_code, reason = "nothing is on disk"))]
     pub is_short_of_room: bool,
 }
 

@@ -10,7 +10,6 @@ use crate::data_dir::DataDirError;
 
 /// A backup or a data directory cannot be written or read.
 #[derive(Debug, thiserror::Error)]
-#[cfg_attr(not(feature = "rocksdb"), expect(dead_code, reason = "backups are only written"))]
 pub enum BackupError {
     /// The file system failed.
     #[error("{what} {}: {source}", path.display())]

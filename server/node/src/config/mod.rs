@@ -20,7 +20,6 @@ mod settings;
 #[cfg(test)]
 mod tests;
 
-#[cfg(feature = "rocksdb")]
 pub use args::parse_peers;
 pub use args::{Peers, ServeArgs, StorageKind, UsageError};
 pub use check::ConfigError;
