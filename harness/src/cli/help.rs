@@ -236,9 +236,11 @@ fn everyday_commands(program: &Command) -> StyledStr {
     let header = program.get_styles().get_header();
     let names = COMMANDS.iter().flat_map(|group| group.names).copied();
     let others = names.filter(|it| !EVERYDAY.contains(it) && program.find_subcommand(it).is_some());
-    let others = Vec::from_iter(others).join(", ");
+    // clap would put empty lines between the lines that it wraps here.
+    let lines = Vec::from_iter(Vec::from_iter(others).chunks(9).map(|names| names.join(", ")));
+    let others = lines.join(",\n  ");
     let everyday = command_list(program, "Commands", &EVERYDAY);
-    format!("{everyday}\n\n{header}Other commands{header:#} (see --help): {others}").into()
+    format!("{everyday}\n\n{header}Other commands{header:#} (see --help):\n  {others}").into()
 }
 
 fn all_commands(program: &Command) -> StyledStr {
