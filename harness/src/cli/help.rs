@@ -138,7 +138,7 @@ const HUNT_OPTIONS: &[Group] = &[
         common: &["budget", "findings", "continued", "from_latest", "seed", "jobs"],
         further: &["grace", "explain_budget"],
     },
-    Group { heading: "Judging", common: &[], further: &["accepted", "waive", "fail_unreached"] },
+    Group { heading: "Judging", common: &["accepted"], further: &["waive", "fail_unreached"] },
     Group { heading: "Output", common: &["out"], further: &[] },
     Group { heading: "Several machines", common: &[], further: &["shard", "earlier"] },
 ];

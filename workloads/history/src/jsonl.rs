@@ -86,6 +86,8 @@ impl<R: BufRead> JsonlReader<R> {
     fn fields(&mut self) -> Result<Option<Line>, ReadError> {
         let complete = self.buffer.last() == Some(&b'\n');
         let text = self.buffer.trim_ascii_end();
+        // Files that were joined with `cat` keep their byte-order marks.
+        let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
         let begins = text.trim_ascii_start();
         if begins.is_empty() || COMMENTS.iter().any(|sign| begins.starts_with(sign)) {
             return Ok(None);

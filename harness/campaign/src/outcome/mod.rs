@@ -78,7 +78,7 @@ pub struct RunOutcome {
     /// The CPU time that the whole command had used when a failed run ended, for benchmarks.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cpu_seconds: Option<f64>,
-    /// Whether the run was simulated (`--world sealed`), and so repeats exactly.
+    /// Whether the run was simulated (`--world simulated`), and so repeats exactly.
     #[serde(rename = "is_sealed")]
     pub is_simulated: bool,
     /// Whether the run was stopped early because the campaign's budget was used up.

@@ -69,7 +69,7 @@ pub(super) fn section(input: &ReportInput<'_>, measurement: &Measurement<'_>) ->
             }
             p.note {
                 "A cost per operation is the sum of all nodes, divided by the number of successful operations. "
-                @if input.run.world == "sealed" { "In a sealed run, tracing adds to the CPU time. " }
+                @if input.run.world == "sealed" { "In a simulated run, tracing adds to the CPU time. " }
                 a href=(resources::FILE) { (resources::FILE) } " has the samples."
             }
         }

@@ -24,6 +24,7 @@ struct LogOwner {
 }
 
 impl LogOwner {
+    #[cfg_attr(not(feature = "rocksdb"), expect(dead_code, reason = "no log is on disk"))]
     fn cluster_id(&self) -> ClusterId {
         self.founders.cluster_id(NodeId(self.node), self.incarnation)
     }

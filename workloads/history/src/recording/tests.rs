@@ -79,6 +79,7 @@ fn encodings_and_line_ends_do_not_matter() {
     let array = format!("[{}]", TWO.trim().replace('\n', ","));
     let expected = read(TWO);
     assert_eq!(expected.lines().count(), 2, "{expected}");
+    assert_eq!(read(&TWO.replace("\n{", "\n\u{feff}{")), expected, "joined files");
     for text in [TWO, edn, log, &array, &array.replace(',', ",\n  "), &array.replace('{', "\n{\n")]
     {
         let variants = [

@@ -1,4 +1,4 @@
-//! `--world sealed`: a run in virtual time, which the same seed repeats exactly.
+//! `--world simulated`: a run in virtual time, which the same seed repeats exactly.
 //!
 //! ```text
 //! outside ── folder, run.json, scenario.toml ──> world ── the same harness: inside ── its nodes

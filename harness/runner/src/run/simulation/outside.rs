@@ -149,7 +149,7 @@ fn trace(options: &ResolvedRun) -> anyhow::Result<Option<EndedSimulation>> {
         &ResolvedRun { spec: options.spec.clone().search_path(&folders), ..options.clone() };
     let notes = NOTES.map(str::to_owned).to_vec();
     let (run_folder, mut info) =
-        run::create_run_folder(options, "platform sealed: --world sealed", notes)?;
+        run::create_run_folder(options, "platform simulated, by a deterministic tracer", notes)?;
     ProgressPrinter::new(options.is_silent(), options.spec.time_limit).header(&info);
     let folder = run_folder.path();
 
