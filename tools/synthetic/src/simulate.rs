@@ -64,7 +64,7 @@ struct Worker {
 }
 
 /// Generates a history of `model`, with `violation` planted if one is given. Returns the operations
-/// in the order of their invocations, and an adapter file of the violation.
+/// in the order of their invocations, and a description of the violation.
 ///
 /// None if the history has no place where the violation would be certain. More operations, or
 /// another seed, may give one.

@@ -1,4 +1,4 @@
-//! The adapter file of a system, also called its adapter file. Built-in systems and those of users
+//! The adapter file of a system. Built-in systems and those of users
 //! have the same format; `docs/reference/adapter-file.md` is its manual.
 //!
 //! ```text
