@@ -81,10 +81,9 @@ fn survives(world: &str, fault: &str) {
         assert!(printed.contains(text), "{text} in {printed}");
     }
     // The negative control may fail too, and then its folder is kept.
+    let group = dir.path().join(format!("results/register-{fault}"));
     let mut runs = dir.runs().into_iter();
-    let folder = runs
-        .find(|run| !run.to_string_lossy().contains("/register-none/"))
-        .expect("the run has a folder");
+    let folder = runs.find(|run| run.starts_with(&group)).expect("the run has a folder");
     assert!(folder.join("assertions/n1-2.jsonl").exists(), "the node was started again");
     for file in ["report.html", "junit.xml"] {
         let text = fs::read_to_string(folder.join(file)).expect("the run has it");
