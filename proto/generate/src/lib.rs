@@ -39,8 +39,8 @@ fn generate(descriptors: &FileDescriptorSet, with_server: bool) -> Result<tempfi
         // Values are large and travel through several hands: `Bytes` are shared instead of copied.
         .bytes(".")
         .btree_map("StatusResponse.repairs")
-.btree_map("StatusResponse.group_sizes")
-.btree_map("ListMembersResponse.repairs")
+        .btree_map("StatusResponse.group_sizes")
+        .btree_map("ListMembersResponse.repairs")
         .build_server(with_server)
         .out_dir(folder.path())
         .compile_fds(descriptors.clone())?;
@@ -56,7 +56,9 @@ fn compare(fresh: &Path, committed: &Path) -> Result<()> {
             fs::write(&target, expected)?;
         } else if fs::read(&target).ok().as_ref() != Some(&expected) {
             let target = target.display();
-            return Err(format!("{target} is out of date; run this test with UPDATE_EXPECT=1").into());
+            return Err(
+                format!("{target} is out of date; run this test with UPDATE_EXPECT=1").into()
+            );
         }
     }
     Ok(())
