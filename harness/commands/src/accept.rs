@@ -29,25 +29,34 @@ const OF_EARLIER_RUNS: [&str; 2] = [checklist::CONTROL, checklist::RATE_PROBE];
 /// Options of `accept`.
 #[derive(Debug, Args)]
 pub struct AcceptArgs {
-    /// A finding of `hunt`, such as results/hunt/DATE/findings/1.toml, the folder of a failed run, or the
-    /// link of an entry to rewrite
-    finding: PathBuf,
+    /// A finding of `hunt` or `suite`, such as results/hunt/DATE/findings/1.toml, a fault plan, the
+    /// folder of a failed run, or the link of an entry to rewrite
+    pub finding: PathBuf,
 
     /// Link to your issue about the defect; an entry with this link and the same failure is widened
     #[arg(long, value_name = "LINK")]
-    issue: Option<String>,
+    pub issue: Option<String>,
 
     /// Leave the trigger of the defect out of searches: operation:NAME, workload:NAME, fault:NAME or
     /// setting:NAME=VALUE; may be repeated
     #[arg(long, value_name = "TRIGGER")]
-    leave_out: Vec<LeftOut>,
+    pub leave_out: Vec<LeftOut>,
 
     /// Time limit for the runs that isolate its trigger, if that is not known yet
     #[arg(long, default_value = "1m", value_parser = duration, value_name = "TIME")]
     budget: Duration,
 
     #[command(flatten)]
-    file: AcceptedFile,
+    pub file: AcceptedFile,
+}
+
+impl AcceptArgs {
+    /// The link of the new entry: `--issue`, or else the link of the entry that it replaces.
+    pub fn link<'a>(&'a self, replaced: Option<&'a str>) -> Result<&'a str, BadUsage> {
+        let issue = self.issue.as_deref().or(replaced).map(str::trim).filter(|it| !it.is_empty());
+        let hint = "hint: give the link to your issue about the defect";
+        issue.ok_or_else(|| BadUsage(format!("--issue is empty or missing\n{hint}")))
+    }
 }
 
 /// Executes the runs that one `accept` command needs.
@@ -66,18 +75,7 @@ pub fn run(args: &AcceptArgs) -> anyhow::Result<Tally> {
     let path = file.path().display();
     let given = KeptTest::find(&args.finding, &accepted, &file)?;
     let replaced = given.entry.map(|position| &accepted.entries[position]);
-    let issue = args
-        .issue
-        .as_deref()
-        .or(replaced.map(|entry| entry.issue.as_str()))
-        .unwrap_or_default()
-        .trim();
-    if issue.is_empty() {
-        bail!(BadUsage(
-            "--issue is empty or missing\nhint: give the link to your issue about the defect"
-                .to_owned()
-        ));
-    }
+    let issue = args.link(replaced.map(|entry| entry.issue.as_str()))?;
     if given.finding.failures.is_empty() {
         let hint = "a file that `hunt` or `shrink` wrote, or the folder of a failed run";
         bail!(BadUsage(format!("{} names no finding\nhint: {hint}", args.finding.display())));
@@ -162,7 +160,8 @@ fn covering<'a>(given: &KeptTest, accepted: &'a Accepted) -> Option<&'a Entry> {
         .filter(|_| accepted.unaccepted_failures(&run).is_empty())
 }
 
-fn lines(entry: &Entry, needs: Option<String>) -> String {
+/// Describes an entry that was just written.
+pub fn lines(entry: &Entry, needs: Option<String>) -> String {
     let mut text = format!("accepted    {}\n", entry.label());
     text += &format!("needs       {}\n", needs.as_deref().unwrap_or("not isolated"));
     text.extend(entry.failures.iter().map(|failure| format!("matches     {failure}\n")));

@@ -17,41 +17,45 @@ use clap::Args;
 use platform::output;
 use report::exit_code::{Exit, Tally};
 use report::words;
-use runner::failure::{ANY, FaultEffects, Signature};
+use runner::failure::{ANY, FaultEffects, Signature, is_limit};
+use runner::run::World;
 use runner::run::prepare::moved;
 use runner::run::prepare::subject::Subject;
 use runner::run::process::relative_paths;
-use runner::scenario::{Identity, Scenario};
+use runner::scenario::{Identity, Rate, Scenario};
 use runner::usage::{BadUsage, duration};
 use runner::user_file;
+
+/// Number of valid simulated runs after which `--measure` turns to the real runs of a finding.
+const SIMULATED_TRIES: u32 = 10;
 
 /// Options of `confirm`.
 #[derive(Debug, Args)]
 pub struct ConfirmArgs {
-    /// A finding of `hunt`, a result of `shrink`, the folder of a failed run, or the link of an
-    /// accepted finding
-    finding: PathBuf,
+    /// A finding of `hunt` or `suite`, a result of `shrink`, a fault plan, the folder of a failed
+    /// run, or the link of an accepted finding
+    pub finding: PathBuf,
     /// Measure how often the finding fails on these programs, and write that into its file
     #[arg(long, conflicts_with = "runs")]
-    measure: bool,
+    pub measure: bool,
     /// Number of valid runs that confirm the fix [default: enough to leave a 1 % chance of missing the
     /// bug]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
-    runs: Option<u32>,
+    pub runs: Option<u32>,
     /// Time limit
     #[arg(long, default_value = "1h", value_parser = duration, value_name = "TIME")]
-    budget: Duration,
+    pub budget: Duration,
     /// Number of concurrent runs; 0 for one simulated run per core, or one real run per four cores
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u16).range(0..=64))]
-    jobs: u16,
+    pub jobs: u16,
     /// Adapter file to use instead of the one that the finding names
     #[arg(long, value_name = "FILE")]
-    adapter: Option<PathBuf>,
+    pub adapter: Option<PathBuf>,
     /// Folder for results
     #[arg(long, default_value = "results", value_name = "FOLDER")]
-    out: PathBuf,
+    pub out: PathBuf,
     #[command(flatten)]
-    accepted: AcceptedFile,
+    pub accepted: AcceptedFile,
 }
 
 /// Must be called while the process has one thread.
@@ -68,7 +72,13 @@ pub fn run(args: &ConfirmArgs) -> anyhow::Result<Tally> {
             "--measure needs the file of a finding, as `hunt` and `shrink` write it".to_owned()
         ));
     }
-    let spec = test.spec(chosen.as_deref())?;
+    let mut spec = test.spec(chosen.as_deref())?;
+    let Identity { failures, consequences, .. } = &test.finding;
+    let is_about_limit = failures.iter().any(|it| is_limit(&it.check));
+    if !is_about_limit && !failures.is_empty() {
+        // A correct system may miss the limits of the scenario with other faults or more nodes.
+        spec.limits.clear();
+    }
     spec.adapter
         .iter()
         .for_each(|adapter_file| output::note(&format!("testing {}", adapter_file.display())));
@@ -82,12 +92,13 @@ pub fn run(args: &ConfirmArgs) -> anyhow::Result<Tally> {
             ));
         }
     };
-    let mut wanted = test.finding.failures.clone();
+    let mut wanted = failures.clone();
     if wanted.is_empty() {
         wanted.push(Signature::any_of_check(ANY));
     }
     let oracle = Oracle {
         wanted,
+        consequences: consequences.clone(),
         accepted: accepted.and_documented(&subject.adapter_file)?,
         faults: FaultEffects::Required,
     };
@@ -101,10 +112,28 @@ pub fn run(args: &ConfirmArgs) -> anyhow::Result<Tally> {
     if args.measure {
         // The first seed was chosen because it fails.
         let seed = spec.seed.unwrap_or_default().wrapping_add(1);
-        return measure(
-            &runs,
-            &SeedSweep { spec: spec.seed(seed), oracle: &oracle, folder, jobs, deadline },
-            &test.origin,
+        let mut spec = spec.seed(seed);
+        let sweep = |spec| {
+            let jobs = options.jobs_for(&spec);
+            SeedSweep { spec, oracle: &oracle, folder, jobs, deadline }
+        };
+        // Virtual time says nothing about a limit that real time has missed.
+        if !spec.is_simulated() && !is_about_limit {
+            output::note("trying simulated runs first, because they are faster");
+            let simulated = spec.clone().world(World::Sealed);
+            let is_enough = |rate: Rate| rate.failed > 0 || rate.runs >= SIMULATED_TRIES;
+            if sweep(simulated.clone()).repeat(&runs, is_enough).is_ok_and(|it| it.rate.failed > 0)
+            {
+                spec = simulated;
+            }
+            remove_folder(folder)?;
+        }
+        return measure(&runs, &sweep(spec), &test.origin);
+    }
+    if test.finding.rate.is_none() && args.runs.is_none() {
+        output::note(
+            "hint: `confirm --measure` on the build with the bug measures how often it fails, \
+             so that fewer runs confirm a fix",
         );
     }
     let question = Question {
@@ -146,21 +175,31 @@ fn measure(runs: &ChildRuns, seeds: &SeedSweep<'_>, file: &Path) -> anyhow::Resu
     };
     tally.add(Exit::Invalid);
     user_file::edit(file, || {
-        let old = Scenario::read(file)?.finding.unwrap_or_default();
+        let scenario = Scenario::read(file)?;
+        let old = scenario.finding.unwrap_or_default();
         let new = Identity { rate: Some(repeated.rate), ..old.clone() };
-        let text = std::fs::read_to_string(file)?;
+        let mut text = std::fs::read_to_string(file)?;
+        if seeds.spec.is_simulated() && scenario.options.get("world").is_none_or(|it| it == "real")
+        {
+            let mut options = scenario.options.clone();
+            options.set("world", "simulated");
+            let tables = [&scenario.options, &options];
+            text = user_file::update_table(&text, |root| root.get_mut("options"), tables)?;
+        }
         user_file::update_table(&text, |root| root.get_mut("finding"), [&old, &new])
     })?;
     let rate = line("rate", &format!("{}, written to {}", repeated.rate, file.display()));
     Ok(end(&[line("result", "still there"), report_line(&failed), rate].concat(), tally))
 }
 
-fn end(text: &str, tally: Tally) -> Tally {
+/// Prints the result and the exit code.
+pub fn end(text: &str, tally: Tally) -> Tally {
     relative_paths::print(&format!("{text}exit code {}\n", tally.exit_code()));
     tally
 }
 
-fn line(name: &str, value: &str) -> String {
+/// One line of the result.
+pub fn line(name: &str, value: &str) -> String {
     format!("{name:<11} {}\n", output::one_line(value))
 }
 
@@ -168,7 +207,8 @@ fn report_line(run: &Path) -> String {
     line("report", &run.join("report.html").display().to_string())
 }
 
-fn summary(title: &str, Confirmed { account, failed_runs }: &Confirmed) -> String {
+/// The lines about the result of the runs.
+pub fn summary(title: &str, Confirmed { account, failed_runs }: &Confirmed) -> String {
     let mut text = if title.is_empty() { String::new() } else { line("finding", title) };
     text += &line("result", &result(account));
     if !account.is_seen && account.passed_count() > 0 {
@@ -206,10 +246,10 @@ fn summary(title: &str, Confirmed { account, failed_runs }: &Confirmed) -> Strin
 
 fn result(account: &Confirmation) -> String {
     let runs = words::format_count(account.passed_count(), "run");
-    let not_seen = format!(
-        "not seen in {runs}: {} of its scenario, {} of a search",
-        account.scenario.passed, account.search.passed
-    );
+    let not_seen = match (account.scenario.passed, account.search.passed) {
+        (_, 0) => format!("not seen in {runs}"),
+        (own, other) => format!("not seen in {runs}: {own} of its scenario, {other} of a search"),
+    };
     let obstacle = if account.is_seen {
         return "still there".to_owned();
     } else if account.has_other_failure {

@@ -146,8 +146,34 @@ impl Subcommand {
         false
     }
 
+    /// Performs the command if its argument is a finding of the in-process search.
+    #[cfg(feature = "simulation")]
+    fn perform_on_plan(&self) -> Option<anyhow::Result<::report::exit_code::Tally>> {
+        use crate::store::plans::KeptPlan;
+        let usual = &campaign::acceptance::AcceptedFile::default();
+        Some(match self {
+            Subcommand::Replay(spec) => {
+                KeptPlan::find(&spec.run, usual)?.and_then(|it| it.replay(spec))
+            }
+            Subcommand::Shrink(spec) => {
+                KeptPlan::find(&spec.run, usual)?.and_then(|it| it.shrink(spec))
+            }
+            Subcommand::Accept(args) => {
+                KeptPlan::find(&args.finding, &args.file)?.and_then(|it| it.accept(args))
+            }
+            Subcommand::Confirm(args) => {
+                KeptPlan::find(&args.finding, &args.accepted)?.and_then(|it| it.confirm(args))
+            }
+            _ => return None,
+        })
+    }
+
     /// Returns the exit code of the process.
     pub(super) fn perform(self) -> anyhow::Result<i32> {
+        #[cfg(feature = "simulation")]
+        if let Some(tally) = self.perform_on_plan() {
+            return Ok(tally?.exit_code());
+        }
         let tally = match self {
             Subcommand::Run(spec) => run::run(*spec),
             Subcommand::Hunt(spec) => hunt::run(&spec.into_spec()),
@@ -183,7 +209,7 @@ impl Subcommand {
             Subcommand::Verify(args) => check::commands::verify(&args).map_err(bad_usage),
 
             #[cfg(feature = "simulation")]
-            Subcommand::Simulate(args) => replica_test::commands::simulate(args).map_err(bad_usage),
+            Subcommand::Simulate(args) => replica_test::commands::simulate(args),
             #[cfg(feature = "simulation")]
             Subcommand::ModelCheck(args) => {
                 replica_test::commands::model_check(&args).map_err(bad_usage)

@@ -8,12 +8,14 @@ use campaign::outcome::{RunFailure, RunId, RunOutcome, RunPurpose};
 use campaign::render::portable_command;
 use campaign::scheduling::{CONFIRMATIONS, KEPT_RUNS};
 use campaign::search::exploration::Exploration;
-use logs::pattern::strip_numbers;
 use planted_bugs::Bug;
 use platform::output;
-use replica_test::Found;
-use runner::failure::{Evidence, Signature};
+use replica_test::{Found, Plan};
+use runner::failure::Signature;
+use runner::run::command_line::{quoted, with_arguments};
 use runner::run::records::own_files;
+
+use super::plans::{evidence, signature};
 
 /// Runs simulated clusters until the search has ended.
 pub(super) fn explore(exploration: Exploration<'_>) {
@@ -21,14 +23,18 @@ pub(super) fn explore(exploration: Exploration<'_>) {
     let bug = bug.as_deref().and_then(Bug::from_name);
     let mut search = replica_test::Search::new(seed, bug);
     while !has_ended.load(Ordering::Relaxed) {
-        let found =
-            retries.pop().map_or_else(|| Ok(search.step()), |plan| Found::of_file(&plan, bug));
-        let warn = |reason| {
+        let retry = |file: std::path::PathBuf| {
+            let mut plan = Plan::read(&file)?;
+            plan.bug = bug;
+            Ok(plan.attempt().violation())
+        };
+        let found = retries.pop().map_or_else(|| Ok(search.step()), retry);
+        let warn = |reason: String| {
             output::note(&format!("warning: an earlier finding cannot be tested again: {reason}"))
         };
         let Ok(found) = found.map_err(warn) else { continue };
         results.lock().clusters += 1;
-        if let Some(outcomes) = found.map(|found| outcomes(found, bug, folder, &mut times)) {
+        if let Some(outcomes) = found.map(|found| outcomes(found, folder, &mut times)) {
             results.lock().outcomes.extend(outcomes);
         }
     }
@@ -39,20 +45,15 @@ pub(super) fn explore(exploration: Exploration<'_>) {
 /// the first few are written to `folder`.
 fn outcomes(
     mut found: Found,
-    bug: Option<Bug>,
     folder: &Path,
     times: &mut BTreeMap<Signature, u64>,
 ) -> Vec<RunOutcome> {
-    let signature =
-        Signature::of_check(&format!("simulated: {}", violation_kind(&found.violation)));
+    let signature = signature(&found.violation.kind());
     let count = *times.entry(signature.clone()).and_modify(|times| *times += 1).or_insert(1);
     let new = |purpose, has_failed: bool| RunOutcome {
         id: RunId::random(),
         purpose,
-        evidence: Evidence {
-            failures: Vec::from_iter(has_failed.then(|| signature.clone())),
-            ..Evidence::default()
-        },
+        evidence: evidence(has_failed.then(|| signature.clone())),
         ..RunOutcome::default()
     };
     let mut outcome = new(RunPurpose::StoreSimulation, true);
@@ -61,13 +62,13 @@ fn outcomes(
     let mut repetitions = Vec::new();
     if count == 1 {
         found.shorten();
+        found.measure(1, None);
         failure.guarantee =
             "The invariants of Raft hold, and the history is linearizable.".to_owned();
         failure.summary = format!("in a simulated cluster: {}", found.violation);
-        failure.operations = found.last_events();
-        let bug = bug.map(|bug| format!(" --bug {}", bug.name())).unwrap_or_default();
-        outcome.portable_command =
-            portable_command::with_file(&format!("explore{bug} --plan"), &found.plan_text());
+        failure.operations = found.story();
+        outcome.plan = found.plan.to_toml();
+        outcome.portable_command = portable_command::with_file("replay", &outcome.plan);
         let purpose = RunPurpose::Repetition { of: outcome.id, stops_early: false };
         repetitions
             .extend((0..CONFIRMATIONS).map(|_| new(purpose.clone(), found.is_reproducible())));
@@ -75,8 +76,9 @@ fn outcomes(
     if count <= KEPT_RUNS as u64 {
         // A full disk must not hide the violation.
         let write = || -> anyhow::Result<String> {
-            let (path, command) = found.write(folder)?;
-            own_files::add(folder, path.strip_prefix(folder)?).map(|()| command)
+            let path = found.write(folder)?;
+            own_files::add(folder, path.strip_prefix(folder)?)?;
+            Ok(with_arguments(&["replay".to_owned(), quoted(path.as_os_str())]))
         };
         let lost = |error| format!("# the fault plan could not be saved: {error:#}");
         outcome.command = write().unwrap_or_else(lost);
@@ -85,42 +87,15 @@ fn outcomes(
     [vec![outcome], repetitions].concat()
 }
 
-/// The kind of a violation. Clients that are not served and tasks that do not end are
-/// different kinds of `liveness`.
-fn violation_kind(violation: &replica_test::Violation) -> String {
-    match violation {
-        replica_test::Violation::Crash { .. } | replica_test::Violation::Recovery { .. } => {
-            strip_numbers(&violation.to_string())
-        }
-        replica_test::Violation::Liveness { summary } => {
-            strip_numbers(&format!("liveness: {}", summary.split(':').next().unwrap_or_default()))
-        }
-        other => other.check().to_owned(),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn an_outage_does_not_hide_a_task_that_does_not_end() {
-        let kind = |text: &str| {
-            violation_kind(&replica_test::Violation::Liveness {
-                summary: format!("5 ms after the heal {text}"),
-            })
-        };
-        let outage = kind("these processes were not served: p0 p1");
-        assert_eq!(kind("these processes were not served: p4"), outage);
-        assert_ne!(kind("this is not over: node 3 is not replaced"), outage);
-    }
-
-    #[test]
     fn a_simulated_violation_is_a_finding_although_its_plan_cannot_be_written() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let mut times = BTreeMap::new();
-        let [_, second] =
-            [1, 2].map(|run| outcomes(Found::example(run), None, file.path(), &mut times));
+        let [_, second] = [1, 2].map(|run| outcomes(Found::example(run), file.path(), &mut times));
         assert!(second[0].failures[0].signature.check.starts_with("simulated: "), "{second:?}");
         assert!(
             second[0].command.starts_with("# the fault plan could not be saved: "),
@@ -132,8 +107,7 @@ mod tests {
     fn the_plans_of_three_simulated_runs_are_kept_although_they_share_a_seed() {
         let folder = tempfile::tempdir().unwrap();
         let mut times = BTreeMap::new();
-        let runs =
-            (1..=5).flat_map(|run| outcomes(Found::example(run), None, folder.path(), &mut times));
+        let runs = (1..=5).flat_map(|run| outcomes(Found::example(run), folder.path(), &mut times));
         let runs = (0..)
             .zip(runs)
             .map(|(second, run)| RunOutcome { ended_after: f64::from(second), ..run });

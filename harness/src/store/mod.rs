@@ -2,6 +2,7 @@
 //! edit of the store does not rebuild them; [`install`] gives them the functions that they need.
 
 mod exploration;
+pub(crate) mod plans;
 
 use planted_bugs::benchmark::{further_arguments, unpadded};
 

@@ -252,7 +252,7 @@ impl World {
             }
             Function::Read | Function::Write(_) | Function::Cas(..) if open.doubtful => {
                 self.coverage.count(Counter::Indeterminate);
-                self.end(client, open, EventKind::Info, "no answer in time", open.node);
+                self.end(client, open, EventKind::Info, "no definite answer", open.node);
                 self.process_last += 1;
                 self.clients[client].retire(self.process_last);
             }

@@ -131,6 +131,27 @@ pub(super) enum Event {
     Heal,
 }
 
+impl Event {
+    /// The node whose code handles the event, if it is only one.
+    pub(super) fn node(&self) -> Option<usize> {
+        match self {
+            Event::Tick { node }
+            | Event::Arrive { to: node, .. }
+            | Event::Request { node, .. }
+            | Event::FlushState { node }
+            | Event::FollowMap { node } => Some(*node),
+            Event::SnapshotArrives { sending, .. } => Some(sending.to),
+            Event::SnapshotSent { at, .. }
+            | Event::TakeSnapshot { at, .. }
+            | Event::FinishSnapshot { at, .. }
+            | Event::Wake { at, .. }
+            | Event::DiskDone { at, .. }
+            | Event::ApplyDone { at, .. } => Some(at.node),
+            _ => None,
+        }
+    }
+}
+
 /// An event with its time.
 #[derive(Debug)]
 pub(super) struct Scheduled {

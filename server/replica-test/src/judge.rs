@@ -1,7 +1,7 @@
 //! Checks that the history of a run is linearizable, with one register for each key.
 
-use workloads::checker::Verdict;
 use workloads::checker::linearizable::{LinearizableOptions, StepBudget, check};
+use workloads::checker::{Counterexample, Verdict};
 use workloads::history::{Event, Value, operations};
 use workloads::model::{Initial, model};
 
@@ -9,12 +9,12 @@ use workloads::model::{Initial, model};
 const BUDGET_QUESTIONS: u64 = 20_000;
 
 /// Result of the check.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug)]
 pub(super) enum Judgement {
     /// It is linearizable.
     Valid,
     /// It is not, for this reason.
-    Invalid(String),
+    Invalid(String, Option<Counterexample>),
     /// The checker gave up.
     Undecided(String),
 }
@@ -32,17 +32,18 @@ pub(super) fn judge(history: &[Event]) -> Judgement {
         Ok(check) => match check.verdict {
             Verdict::Valid => Judgement::Valid,
             Verdict::Unknown => Judgement::Undecided(check.reason.unwrap_or(check.summary)),
-            Verdict::Invalid => Judgement::Invalid(match check.counterexamples.first() {
+            Verdict::Invalid => match check.counterexamples.first() {
                 Some(example) => {
                     let operations: Vec<String> = example
                         .operations
                         .iter()
                         .map(|operation| format!("{}: {}", operation.label, operation.text))
                         .collect();
-                    format!("{} [{}]", check.summary, operations.join("; "))
+                    let summary = format!("{} [{}]", check.summary, operations.join("; "));
+                    Judgement::Invalid(summary, Some(example.clone()))
                 }
-                None => check.summary,
-            }),
+                None => Judgement::Invalid(check.summary, None),
+            },
         },
     }
 }

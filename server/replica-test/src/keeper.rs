@@ -37,7 +37,7 @@ impl World {
         if let Some(error) = refused {
             // A node that lost its data waits to be added here.
             let (node, message) = (own.id.0, error.to_string());
-            self.report_violation(Violation::Crash { node, message });
+            self.report_violation(Violation::Crash { node, message, location: None });
         }
     }
 

@@ -26,7 +26,6 @@
 mod behaviour;
 mod client;
 mod client_loop;
-mod command;
 pub mod commands;
 mod coverage;
 mod damage;
@@ -60,6 +59,7 @@ mod snapshots;
 mod spread_damage;
 mod states;
 mod steering;
+mod story;
 mod streams;
 mod trace;
 mod visitors;
@@ -68,12 +68,12 @@ mod world;
 pub mod worlds;
 
 pub use self::report::{SimulationReport, Violation};
-pub use command::SimulateCommand;
 pub use coverage::{Counter, Coverage};
 pub use invariants::InvariantViolation;
 pub use options::{Checks, FaultIntensity, SimulationOptions, TraceMode};
-pub use search::{ExploreArgs, Found, Search};
-pub use seeds::{Finding, SeedsSummary, first_violation, run_seeds};
+pub use plan::{Plan, PlanFinding};
+pub use search::{Attempt, ExploreArgs, Found, Search};
+pub use seeds::{Finding, SeedsSummary, in_parallel, run_seeds};
 pub use world::{run, run_plan_file};
 
 /// The setup parameters of a simulated cluster.

@@ -9,6 +9,7 @@ use super::coverage::Counter;
 use super::disk::Crash;
 use super::event::Event;
 use super::node::ReplicaId;
+use super::story::Topic;
 use super::world::World;
 
 /// An active fault, with the data needed to heal it.
@@ -146,6 +147,7 @@ impl World {
                 let before = self.nemesis.rng.random_range(250_000..700_000);
                 self.network.congest(leader, self.now..self.now + before);
                 self.coverage.count(Counter::Congestions);
+                self.note_fault(&[leader], "gets its messages later and later", before);
                 self.schedule(before, Event::Isolate { node: leader, duration });
             }
             Fault::Deaf => {
@@ -177,10 +179,12 @@ impl World {
             Fault::PauseLeader => self.pause(leader, duration),
             Fault::SlowDisk => {
                 self.coverage.count(Counter::SlowDisks);
+                self.note_fault(&[one], "syncs slowly", duration);
                 self.nodes[one].disk_slow_until = self.now + duration;
             }
             Fault::SlowApply => {
                 self.coverage.count(Counter::SlowApplies);
+                self.note_fault(&[leader, one], "applies slowly", duration);
                 self.nodes[leader].apply_slow_until = self.now + duration;
                 self.nodes[one].apply_slow_until = self.now + duration;
             }
@@ -189,12 +193,14 @@ impl World {
                 self.coverage.count(Counter::SlowFollowers);
                 let before = self.nemesis.rng.random_range(50_000..200_000);
                 for node in everybody.filter(|node| *node != leader) {
+                    self.note_fault(&[node], "applies slowly", before + 600_000);
                     self.nodes[node].apply_slow_until = self.now + before + 600_000;
                 }
                 self.schedule(before, Event::Isolate { node: leader, duration });
             }
             Fault::Storm => {
                 self.coverage.count(Counter::Storms);
+                self.note_fault(&Vec::from_iter(everybody), "has an unreliable network", duration);
                 self.network.storm_begins();
                 self.schedule(duration, Event::Undo(FaultId::Storm));
             }
@@ -267,6 +273,11 @@ impl World {
         self.network.cut_behind_flights(&links);
     }
 
+    fn note_fault(&mut self, nodes: &[usize], effect: &str, duration: u64) {
+        let event = format_args!("{} {effect} for {} ms", names(nodes), duration / 1_000);
+        self.trace.note(self.now, Topic::Fault(duration), event);
+    }
+
     fn either(&mut self, one: usize, other: usize) -> usize {
         if self.nemesis.rng.random_bool(0.5) { one } else { other }
     }
@@ -275,6 +286,12 @@ impl World {
         self.coverage.count(counter);
         self.nemesis.partitions += 1;
         self.network.cut(links);
+        // `both_ways` lists each link just before its reverse.
+        let is_mutual = links.first().is_some_and(|(from, to)| links.contains(&(*to, *from)));
+        let (from, to): (Vec<_>, Vec<_>) =
+            links.iter().copied().step_by(if is_mutual { 2 } else { 1 }).unzip();
+        let effect = if is_mutual { "is cut off from" } else { "cannot send to" };
+        self.note_fault(&from, &format!("{effect} {}", names(&to)), duration);
         self.schedule(duration, Event::Undo(FaultId::Partition(self.nemesis.partitions)));
     }
 
@@ -294,6 +311,7 @@ impl World {
     fn pause(&mut self, node: usize, duration: u64) {
         if self.nodes[node].is_up {
             self.coverage.count(Counter::Pauses);
+            self.note_fault(&[node], "is paused", duration);
             self.nodes[node].paused_until = self.now + duration;
             // When the process continues, it reads its sockets in any order, but each of them in
             // sequence.
@@ -306,6 +324,12 @@ impl World {
 /// One node, which is the leader in about half of the permutations.
 fn leader_sometimes(order: &[usize], leader: usize) -> Vec<usize> {
     if order[0] < order[1] { vec![leader] } else { vec![order[0]] }
+}
+
+/// Such as `n1+n3`.
+fn names(nodes: &[usize]) -> String {
+    let nodes = std::collections::BTreeSet::from_iter(nodes);
+    Vec::from_iter(nodes.into_iter().map(|node| format!("n{}", node + 1))).join("+")
 }
 
 fn both_ways(left: &[usize], right: &[usize]) -> Vec<(usize, usize)> {

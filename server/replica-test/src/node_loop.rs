@@ -190,7 +190,10 @@ impl World {
             return;
         }
         let Some(hosted) = self.hosted_mut(at) else { return };
+        let before = hosted.disk.durable_log().len();
         let number = hosted.disk.finish_write();
+        let durable = hosted.disk.durable_log().len();
+        self.note_entries(at, "has synced", before + 1, durable);
         self.trace.record_event(self.now, format_args!("{at} wrote {number}"));
         self.step(at, Input::Persisted(number));
         self.write_soon(at);
@@ -207,6 +210,8 @@ impl World {
         let Some(last) = entries.last().map(|entry| entry.index) else {
             return self.install_snapshot(at);
         };
+        self.note_entries(at, "applies", entries[0].index.0, last.0);
+        let Some(running) = self.running_mut(at) else { return };
         let applied = running.machine.apply(&entries);
         for entry in &entries {
             let result = self.group_mut(at.group).watch.on_apply(id, entry);
@@ -220,7 +225,11 @@ impl World {
                 self.apply_soon(at);
             }
             Err(error) => {
-                self.report_violation(Violation::Crash { node: id.0, message: error.to_string() });
+                self.report_violation(Violation::Crash {
+                    node: id.0,
+                    message: error.to_string(),
+                    location: None,
+                });
             }
         }
     }
@@ -270,9 +279,11 @@ impl World {
             if let Some((position, digest)) = reset {
                 running.log.reset(position.index.0, digest);
             }
-            let mut result = Ok(());
+            let (mut result, mut appended) = (Ok(()), None);
             if let Some(first) = batch.entries.first() {
+                let before = running.log.len();
                 let truncated = running.log.append(&batch.entries) > 0;
+                appended = Some((first.index, before, running.log.len()));
                 self.coverage.add(Counter::Truncations, u64::from(truncated));
                 // The only voter of a group leads before its term is durable. Its entries stay
                 // private until then, and a crash may give their places to others.
@@ -283,10 +294,15 @@ impl World {
                 }
             }
             hosted.disk.queue(batch, reset.map(|(_, digest)| digest), self.now);
+            if let Some((first, before, last)) = appended {
+                self.note_entries(at, "discards", first, before);
+                self.note_entries(at, "appends", first, last);
+            }
             self.must_hold(result);
         }
         self.write_soon(at);
         for message in messages {
+            self.note_vote(at, &message);
             let result = self.group_mut(at.group).watch.on_sent(&message);
             self.must_hold(result);
             let to = message.to as usize - 1;
@@ -312,7 +328,11 @@ impl World {
                 let Some(received) = wanted else {
                     let at = install.position.index;
                     let message = format!("a snapshot at {at} is to be installed, but is not here");
-                    return self.report_violation(Violation::Crash { node: id.0, message });
+                    return self.report_violation(Violation::Crash {
+                        node: id.0,
+                        message,
+                        location: None,
+                    });
                 };
                 running.install = Some((install, received));
             }

@@ -1,8 +1,10 @@
 //! Observes nodes for the invariants and the trace, and catches panics in the store's code.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::cell::{Cell, RefCell};
+use std::panic::{self, AssertUnwindSafe};
+use std::sync::Once;
 
-use raft::eraftpb::Message;
+use raft::eraftpb::{Message, MessageType};
 use server::state_machine::LeaseChange;
 use server::types::Role;
 
@@ -11,7 +13,27 @@ use super::invariants::{InvariantViolation, NodeView};
 use super::node::{ReplicaId, Running};
 use super::options::Checks;
 use super::report::Violation;
+use super::story::Topic;
 use super::world::World;
+
+thread_local! {
+    /// Whether this thread is inside [`World::catch_panic`].
+    static IS_CATCHING: Cell<bool> = const { Cell::new(false) };
+    /// The file and line of the store's panic that is unwinding this thread.
+    static PANIC_LOCATION: RefCell<Option<String>> = const { RefCell::new(None) };
+}
+
+/// Makes the panics of the store record their location, instead of printing it. A panic in this
+/// crate is a defect of the simulation, and stays a panic.
+fn install_panic_hook() {
+    let (previous, own_folder) = (panic::take_hook(), file!().trim_end_matches("observe.rs"));
+    panic::set_hook(Box::new(move |info| {
+        match info.location().filter(|it| IS_CATCHING.get() && !it.file().starts_with(own_folder)) {
+            Some(at) => PANIC_LOCATION.set(Some(format!("{}:{}", at.file(), at.line()))),
+            None => previous(info),
+        }
+    }));
+}
 
 impl World {
     /// Passes the state of the replica to the invariants.
@@ -39,8 +61,8 @@ impl World {
             self.trace.record_event(self.now, format_args!("{at} {role} of {term}"));
         }
         if newly_elected {
-            self.trace
-                .record_explanation(self.now, format_args!("{at:#} leads in term {}", view.term));
+            let topic = Topic::Leader(at.group, view.term.0);
+            self.trace.note(self.now, topic, format_args!("{at:#} leads in term {}", view.term));
         }
         let result = group.watch.on_step(view);
         if newly_elected && self.last_leader.insert(at.group, at.node) != Some(at.node) {
@@ -72,21 +94,53 @@ impl World {
         }
     }
 
+    /// Notes the vote that `message` carries, if it carries one.
+    pub(super) fn note_vote(&mut self, at: ReplicaId, message: &Message) {
+        let candidate = match message.get_msg_type() {
+            MessageType::MsgRequestVote => message.from,
+            MessageType::MsgRequestVoteResponse if !message.reject => message.to,
+            _ => return,
+        };
+        let event = format_args!("{at:#} votes for n{candidate} in term {}", message.term);
+        self.trace.note(self.now, Topic::Vote(at.group, message.term), event);
+    }
+
+    /// Notes that the replica does something with the log entries from `first` to `last`.
+    pub(super) fn note_entries(&mut self, at: ReplicaId, does: &str, first: u64, last: u64) {
+        let topic = Topic::Entries(at.group, first..=last);
+        if first == last {
+            self.trace.note(self.now, topic, format_args!("{at:#} {does} entry {last}"));
+        } else if first < last {
+            self.trace.note(
+                self.now,
+                topic,
+                format_args!("{at:#} {does} entries {first} to {last}"),
+            );
+        }
+    }
+
     /// Runs code of the store, and reports a panic as a violation.
     pub(super) fn catch_panic<T>(
         &mut self,
         node: usize,
         action: impl FnOnce(&mut World) -> T,
     ) -> Option<T> {
-        match catch_unwind(AssertUnwindSafe(|| action(self))) {
+        static HOOK: Once = Once::new();
+        HOOK.call_once(install_panic_hook);
+        let was_catching = IS_CATCHING.replace(true);
+        let result = panic::catch_unwind(AssertUnwindSafe(|| action(self)));
+        IS_CATCHING.set(was_catching);
+        match result {
             Ok(result) => Some(result),
             Err(panic) => {
+                let location @ Some(_) = PANIC_LOCATION.take() else { panic::resume_unwind(panic) };
                 let message = panic
                     .downcast_ref::<String>()
                     .cloned()
                     .or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()))
                     .unwrap_or_else(|| "a panic without a message".to_owned());
-                self.report_violation(Violation::Crash { node: self.nodes[node].id.0, message });
+                let node = self.nodes[node].id.0;
+                self.report_violation(Violation::Crash { node, message, location });
                 None
             }
         }

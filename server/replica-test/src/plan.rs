@@ -1,35 +1,61 @@
-//! A plan: the setup of a simulated cluster and the rules for its faults. It replaces the random
-//! nemesis, and is stored as TOML.
+//! A plan: the setup of a simulated cluster and the rules for its faults. It is stored as TOML.
 
 use std::path::Path;
+use std::time::Duration;
 
-use serde::{Deserialize, Deserializer, Serialize};
+use planted_bugs::Bug;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use systems::setup::SetupSpec;
 
+use super::options::{Checks, SimulationOptions};
 use super::setup::PARAMETERS;
 use super::signal::{Condition, ReplicaEvent, Signal, listed};
+use super::world::THINK_MAX;
+use super::worlds::parse_bug;
 
 /// Version of the file.
 pub(super) const FORMAT: u32 = 1;
 /// Maximum number of rules of each kind.
 pub(super) const RULES_MAX: usize = 32;
 
-/// All inputs of a run, except for a planted bug. Times are virtual.
+/// All inputs of a run. Times are virtual.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub(super) struct Plan {
+pub struct Plan {
     pub(super) format: u32,
-    pub(super) seed: u32,
+    pub(super) seed: u64,
     #[serde(deserialize_with = "setup")]
     pub(super) setup: SetupSpec,
     /// Length of the phase with faults.
     pub(super) faults_ms: u16,
     /// Longest pause of a client between two operations.
     pub(super) think_ms: u16,
+    /// Whether the random nemesis of `simulate` injects the faults, in place of the rules.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) random_faults: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) history_only: bool,
+    /// The planted bug in every node, if any.
+    #[serde(default, deserialize_with = "bug", serialize_with = "bug_name")]
+    pub bug: Option<Bug>,
+    /// The violation that the run had when the plan was written. It has no influence on the run.
+    pub finding: Option<PlanFinding>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) rules: Vec<Rule>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) messages: Vec<MessageRule>,
+}
+
+/// A violation, and how often it occurs in the variations of its plan.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct PlanFinding {
+    /// The [kind](crate::Violation::kind) of the violation.
+    pub violation: String,
+    /// Number of the `runs` that had the violation.
+    pub failed: u32,
+    /// Number of runs that were valid or had the violation.
+    pub runs: u32,
 }
 
 /// A fault or an action of the operator, and its trigger.
@@ -94,28 +120,16 @@ impl Action {
         (self as usize) < Self::TimeOut as usize
     }
 
-    /// Its effect on a node, in words. Crashes and changes of members are reported when they happen instead.
+    /// Its effect on a node, in words. The other actions are described where they take effect.
     pub(super) fn describe_effect(self) -> Option<&'static str> {
         Some(match self {
-            Action::Isolate => "is isolated",
-            Action::Congest => "gets messages late and then none",
-            Action::Deaf => "gets no messages",
-            Action::Mute => "can send no messages",
-            Action::Halves => "is in the minority of a partition",
-            Action::Bridge => "is the only link between two halves",
             Action::DelayIncoming => "gets its messages late",
             Action::DelayOutgoing => "sends its messages late",
-            Action::Storm => "and all others have an unreliable network",
-            Action::Pause => "is paused",
-            Action::SlowDisk => "syncs slowly",
-            Action::SlowApply => "applies entries slowly",
             Action::TimeOut => "reaches its election timeout",
             Action::Requests => "gets a burst of requests",
             Action::Transfer => "is named in a request to hand over leadership",
             Action::Snapshot => "is asked to take a snapshot",
-            Action::Kill | Action::PowerLoss | Action::Blackout | Action::ChangeMembers => {
-                return None;
-            }
+            _ => return None,
         })
     }
 }
@@ -160,23 +174,61 @@ fn setup<'de, D: Deserializer<'de>>(text: D) -> Result<SetupSpec, D::Error> {
     spec.and_then(|it| it.check(PARAMETERS).map(|()| it)).map_err(serde::de::Error::custom)
 }
 
+fn bug<'de, D: Deserializer<'de>>(name: D) -> Result<Option<Bug>, D::Error> {
+    parse_bug(Some(&String::deserialize(name)?)).map_err(serde::de::Error::custom)
+}
+
+fn bug_name<S: Serializer>(bug: &Option<Bug>, out: S) -> Result<S::Ok, S::Error> {
+    bug.map(Bug::name).serialize(out)
+}
+
 impl Plan {
+    /// The run that `simulate` makes with this seed.
+    pub(super) fn random(seed: u64) -> Plan {
+        let SimulationOptions { setup, safety, .. } = SimulationOptions::standard(seed);
+        Plan {
+            format: FORMAT,
+            seed,
+            setup,
+            faults_ms: safety.as_millis() as u16,
+            think_ms: (THINK_MAX / 1_000) as u16,
+            random_faults: true,
+            history_only: false,
+            bug: None,
+            finding: None,
+            rules: Vec::new(),
+            messages: Vec::new(),
+        }
+    }
+
+    pub(super) fn options(&self) -> SimulationOptions {
+        SimulationOptions {
+            setup: self.setup.clone(),
+            safety: Duration::from_millis(self.faults_ms.into()),
+            bug: self.bug,
+            checks: if self.history_only { Checks::History } else { Checks::All },
+            ..SimulationOptions::standard(self.seed)
+        }
+    }
+
     /// Reads a plan. The error names the file and the cause.
-    pub(super) fn read(path: &Path) -> Result<Plan, String> {
+    pub fn read(path: &Path) -> Result<Plan, String> {
         let text = std::fs::read_to_string(path).map_err(|error| error.to_string());
         let plan = text.and_then(|text| Plan::parse(&text));
         plan.map_err(|cause| format!("read the plan {}: {cause}", path.display()))
     }
 
-    fn parse(text: &str) -> Result<Plan, String> {
+    /// Parses the content of a file.
+    pub fn parse(text: &str) -> Result<Plan, String> {
         let plan: Plan = toml::from_str(text).map_err(|error| error.to_string())?;
         let nodes = plan.setup.fixed.get(super::setup::NODES.name).into_iter().flatten();
+        let nodes_min = if plan.random_faults { 1 } else { 3 };
         let problem = if plan.format != FORMAT {
             format!("its format {} is not known", plan.format)
         } else if plan.rules.len().max(plan.messages.len()) > RULES_MAX {
             format!("it has more than {RULES_MAX} rules")
-        } else if nodes.into_iter().any(|count| !(3..=9).contains(count)) {
-            "`nodes` must be from 3 to 9".to_owned()
+        } else if nodes.into_iter().any(|count| !(nodes_min..=9).contains(count)) {
+            format!("`nodes` must be from {nodes_min} to 9")
         } else if plan.faults_ms == 0 || plan.think_ms == 0 {
             "`faults-ms` and `think-ms` must be at least 1".to_owned()
         } else if plan.messages.iter().any(|it| !ReplicaEvent::MESSAGES.contains(&it.kind)) {
@@ -188,7 +240,7 @@ impl Plan {
     }
 
     /// The content of its file.
-    pub(super) fn to_toml(&self) -> String {
+    pub fn to_toml(&self) -> String {
         toml::to_string(self).expect("a plan has only values that TOML has")
     }
 }

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
+use logs::pattern::strip_numbers;
 use workloads::checker::Verdict;
 use workloads::history::Event;
 
@@ -25,6 +26,8 @@ pub enum Violation {
         node: u64,
         /// The panic's message.
         message: String,
+        /// The file and line of the panic. `None` for an error that the replica returned.
+        location: Option<String>,
     },
     /// A node refused to start on its own disk.
     Recovery {
@@ -51,6 +54,27 @@ impl Violation {
         matches!(self, Violation::Undecided { .. })
     }
 
+    /// The part of the violation that is the same in every run with the same defect. Clients that
+    /// are not served and tasks that do not end are different kinds of `liveness`.
+    pub fn kind(&self) -> String {
+        match self {
+            Violation::Crash { node, message, .. } | Violation::Recovery { node, message } => {
+                strip_numbers(&format!("{}: node {node}: {message}", self.check()))
+            }
+            Violation::Liveness { summary } => strip_numbers(&format!(
+                "liveness: {}",
+                summary.split(':').next().unwrap_or_default()
+            )),
+            other => other.check().to_owned(),
+        }
+    }
+
+    /// The violation and the events that led to it, for the terminal.
+    pub(super) fn describe(&self, story: &[String]) -> String {
+        let events: String = story.iter().map(|event| format!("  {event}\n")).collect();
+        format!("  {self}\n{events}")
+    }
+
     /// The check that found it, such as `linearizable` or `election-safety`.
     pub fn check(&self) -> &'static str {
         match self {
@@ -69,7 +93,10 @@ impl fmt::Display for Violation {
         match self {
             Violation::Invariant(violation) => violation.fmt(f),
             Violation::NotLinearizable { summary } => write!(f, "linearizable: {summary}"),
-            Violation::Crash { node, message } => write!(f, "crash: node {node}: {message}"),
+            Violation::Crash { node, message, location } => {
+                write!(f, "crash: node {node}: {message}")?;
+                location.iter().try_for_each(|location| write!(f, ", at {location}"))
+            }
             Violation::Recovery { node, message } => write!(f, "recovery: node {node}: {message}"),
             Violation::Undecided { summary } => write!(f, "undecided: {summary}"),
             Violation::Liveness { summary } => write!(f, "liveness: {summary}"),
@@ -101,6 +128,8 @@ pub struct SimulationReport {
     pub trace_hash: u64,
     /// The text of the trace, if it was requested.
     pub trace: Option<String>,
+    /// The events that led to the violation, if the text of the trace was requested.
+    pub story: Vec<String>,
     /// Coverage of the run.
     pub coverage: Coverage,
     /// Virtual time that passed.
@@ -118,6 +147,15 @@ impl SimulationReport {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_outage_does_not_hide_a_task_that_does_not_end() {
+        let kind =
+            |text| Violation::Liveness { summary: format!("5 ms after the heal {text}") }.kind();
+        let outage = kind("these processes were not served: p0 p1");
+        assert_eq!(kind("these processes were not served: p4"), outage);
+        assert_ne!(kind("this is not over: node 3 is not replaced"), outage);
+    }
 
     #[test]
     fn valid_needs_answered_operations_and_invalid_needs_a_defect() {

@@ -21,6 +21,7 @@ use super::client::{Function, Request, Response};
 use super::event::Event;
 use super::node::ReplicaId;
 use super::report::Violation;
+use super::story::Topic;
 use super::world::World;
 
 /// Identifies who receives an answer.
@@ -68,6 +69,7 @@ impl World {
         }
         if !target.is_up {
             // The connection is refused, so the request certainly had no effect.
+            self.trace_error(node, client, &"the node is down");
             return self.respond(node, client, attempt, Response::Refused(None));
         }
         let operations = Arc::clone(&target.operations);
@@ -75,12 +77,13 @@ impl World {
         let wire = self.wire(&request, &shards);
         let (group, ask) = match operations.to_node_request(&wire) {
             Ok(asked) => asked,
-            Err(refusal) => return self.respond(node, client, attempt, meaning(*refusal)),
+            Err(refusal) => return self.answer(node, client, attempt, *refusal),
         };
         let ticket = ClientTicket { client, attempt, request: wire, query: None };
         if !self.submit_to_replica(ReplicaId { node, group }, ask, |query| {
             Ticket::Client(Box::new(ClientTicket { query, ..ticket }))
         }) {
+            self.trace_error(node, client, &"the node has no replica of the group");
             self.respond(node, client, attempt, Response::Refused(None));
         }
     }
@@ -169,7 +172,7 @@ impl World {
                 let operations = Arc::clone(&self.nodes[at.node].operations);
                 let response =
                     operations.translate_query_reply(&request, at.group, term, reply, revision);
-                self.respond(at.node, client, attempt, meaning(response));
+                self.answer(at.node, client, attempt, response);
             }
             (Ok(reply), Ticket::Coordinator { task, turn, .. }) => {
                 self.coordinator_found(task, turn, reply);
@@ -180,14 +183,18 @@ impl World {
             (Ok(_), Ticket::Operator | Ticket::Unneeded) => {}
             (Err(error), _) => {
                 let node = self.nodes[at.node].id.0;
-                self.report_violation(Violation::Crash { node, message: error.to_string() });
+                self.report_violation(Violation::Crash {
+                    node,
+                    message: error.to_string(),
+                    location: None,
+                });
             }
         }
     }
 
     pub(super) fn handle_reply(&mut self, at: ReplicaId, request: RequestId, reply: Reply) {
         if let Reply::Applied { outcome, .. } = &reply {
-            self.see_acknowledgement(at, outcome);
+            self.see_acknowledgement(at, request, outcome);
         }
         let Some(running) = self.running_mut(at) else { return };
         let term = running.replica.term();
@@ -196,7 +203,7 @@ impl World {
                 let ClientTicket { client, attempt, request, .. } = *ticket;
                 let operations = Arc::clone(&self.nodes[at.node].operations);
                 let response = operations.translate_reply(&request, at.group, term, reply);
-                self.respond(at.node, client, attempt, meaning(response));
+                self.answer(at.node, client, attempt, response);
             }
             Some(Ticket::Operator) => self.operator_answered(&reply),
             Some(Ticket::Coordinator { task, turn, .. }) => {
@@ -206,7 +213,7 @@ impl World {
         }
     }
 
-    fn see_acknowledgement(&mut self, at: ReplicaId, outcome: &Outcome) {
+    fn see_acknowledgement(&mut self, at: ReplicaId, request: RequestId, outcome: &Outcome) {
         let Some(hosted) = self.nodes[at.node].hosted.get(&at.group) else { return };
         let Some(running) = &hosted.running else { return };
         let moved = running.machine.machine().sharding().ownership.is_some();
@@ -223,8 +230,31 @@ impl World {
         let configuration = running.replica.configuration();
         let watch = &self.groups[&at.group].watch;
         let index = LogIndex(outcome.revision);
+        let client = match running.requests.get(&request) {
+            Some(Ticket::Client(ticket)) => self.clients.get(ticket.client),
+            _ => None,
+        };
+        let to = client.map(|it| format!(" to p{}", it.process)).unwrap_or_default();
+        let event = format_args!("{at:#} acknowledges entry {index}{to}");
+        self.trace.note(self.now, Topic::Entries(at.group, index.0..=index.0), event);
         let result = watch.on_acknowledged(index, &running.log, configuration, durable);
         self.must_hold(result);
+    }
+
+    /// Passes a response of the store to its client.
+    fn answer(&mut self, node: usize, client: usize, attempt: u64, response: WireResponse) {
+        if let WireResponse::Error(error) = &response {
+            let kind = error.detail.as_ref().map(|detail| detail.kind()).unwrap_or_default();
+            self.trace_error(node, client, &format_args!("{kind:?}, {}", error.message));
+        }
+        self.respond(node, client, attempt, meaning(response));
+    }
+
+    fn trace_error(&mut self, node: usize, client: usize, reason: &dyn std::fmt::Display) {
+        if let Some(process) = self.clients.get(client).map(|it| it.process) {
+            self.trace
+                .record_event(self.now, format_args!("n{} fails p{process}: {reason}", node + 1));
+        }
     }
 
     fn respond(&mut self, node: usize, client: usize, attempt: u64, response: Response) {

@@ -3,18 +3,14 @@
 use std::fmt;
 use std::ops::Range;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use workloads::checker::Verdict;
 
 use super::coverage::{Counter, Coverage};
 use super::options::SimulationOptions;
-use super::report::{Violation, verdict};
+use super::report::{SimulationReport, Violation, verdict};
 use super::world::run;
-
-/// Maximum number of violations that are kept and printed.
-const FINDINGS_MAX: usize = 10;
 
 /// Summary of a range of seeds.
 #[derive(Debug, Clone, PartialEq)]
@@ -33,8 +29,8 @@ pub struct SeedsSummary {
     pub recovery_max: Duration,
     /// Number of runs with a violation, including undecided runs.
     pub findings: u64,
-    /// The first violations, by seed; undecided runs come after all others.
-    pub first_findings: Vec<Finding>,
+    /// The violation with the lowest seed; undecided runs come after all others.
+    pub first_finding: Option<Finding>,
     /// All trace hashes, combined in the order of seeds.
     pub trace_hash: u64,
 }
@@ -50,41 +46,58 @@ pub struct Finding {
     pub violation: Violation,
 }
 
-/// Runs all seeds of the range on `threads` threads. The summary does not depend on the number of
-/// threads.
-pub fn run_seeds(seeds: Range<u64>, options: &SimulationOptions, threads: usize) -> SeedsSummary {
-    let next = AtomicU64::new(seeds.start);
-    let results = Mutex::new(Vec::new());
+/// Calls `work` with the numbers of the range, in order, on `threads` threads. Once a call returns
+/// false, no further call begins.
+pub fn in_parallel(numbers: Range<u64>, threads: usize, work: impl Fn(u64) -> bool + Sync) {
+    let left = Mutex::new(numbers);
+    let left = || left.lock().expect("no thread panics while it holds this");
+    let next = || left().next();
     std::thread::scope(|scope| {
         for _ in 0..threads.max(1) {
             scope.spawn(|| {
-                loop {
-                    let seed = next.fetch_add(1, Ordering::Relaxed);
-                    if seed >= seeds.end {
-                        return;
-                    }
-                    let mut report = run(&SimulationOptions { seed, ..options.clone() });
-                    // Thousands of histories would fill the memory. Running a seed again gives its
-                    // history.
-                    report.history = Vec::new();
-                    results.lock().expect("no thread panics while it holds this").push(report);
-                }
+                while next().is_some_and(&work) {}
+                *left() = 0..0;
             });
         }
+    });
+}
+
+/// Runs all seeds of the range on `threads` threads. The summary does not depend on the number of
+/// threads.
+pub fn run_seeds(seeds: Range<u64>, options: &SimulationOptions, threads: usize) -> SeedsSummary {
+    run_seeds_while(seeds, options, threads, |_| true)
+}
+
+/// Like [`run_seeds`], but begins no further seed once `goes_on` has returned false.
+pub(super) fn run_seeds_while(
+    seeds: Range<u64>,
+    options: &SimulationOptions,
+    threads: usize,
+    goes_on: impl Fn(&SimulationReport) -> bool + Sync,
+) -> SeedsSummary {
+    let results = Mutex::new(Vec::new());
+    in_parallel(seeds.clone(), threads, |seed| {
+        let mut report = run(&SimulationOptions { seed, ..options.clone() });
+        // Thousands of histories would fill the memory. Running a seed again gives its history.
+        report.history = Vec::new();
+        let goes_on = goes_on(&report);
+        results.lock().expect("no thread panics while it holds this").push(report);
+        goes_on
     });
     let mut reports = results.into_inner().expect("all threads ended well");
     reports.sort_by_key(|report| report.seed);
     let mut summary = SeedsSummary {
-        seeds,
+        seeds: seeds.start..seeds.start + reports.len() as u64,
         coverage: Coverage::default(),
         runs_with_leader_change: 0,
         runs_with_crash: 0,
         cluster_time: Duration::ZERO,
         recovery_max: Duration::ZERO,
         findings: 0,
-        first_findings: Vec::new(),
+        first_finding: None,
         trace_hash: 0,
     };
+    let mut findings = Vec::new();
     for report in reports {
         summary.coverage.merge(&report.coverage);
         summary.runs_with_leader_change +=
@@ -94,31 +107,27 @@ pub fn run_seeds(seeds: Range<u64>, options: &SimulationOptions, threads: usize)
         summary.recovery_max = summary.recovery_max.max(report.recovery_time.unwrap_or_default());
         summary.trace_hash = summary.trace_hash.rotate_left(7) ^ report.trace_hash;
         if let Some(violation) = report.violation {
-            summary.findings += 1;
-            summary.first_findings.push(Finding {
-                seed: report.seed,
-                setup: report.setup,
-                violation,
-            });
+            findings.push(Finding { seed: report.seed, setup: report.setup, violation });
         }
     }
-    summary.first_findings.sort_by_key(|finding| finding.violation.is_undecided());
-    summary.first_findings.truncate(FINDINGS_MAX);
+    summary.findings = findings.len() as u64;
+    summary.first_finding = findings.into_iter().min_by_key(|it| it.violation.is_undecided());
     summary
-}
-
-/// The first seed of the range with a violation, and the violation.
-pub fn first_violation(seeds: Range<u64>, options: &SimulationOptions) -> Option<(u64, Violation)> {
-    seeds.into_iter().find_map(|seed| {
-        let violation = run(&SimulationOptions { seed, ..options.clone() }).violation?;
-        Some((seed, violation))
-    })
 }
 
 impl SeedsSummary {
     pub(super) fn verdict(&self) -> Verdict {
-        let worst = self.first_findings.first().map(|finding| &finding.violation);
+        let worst = self.first_finding.as_ref().map(|finding| &finding.violation);
         verdict(worst, self.coverage.completed_operations())
+    }
+
+    pub(super) fn verdict_text(&self) -> String {
+        match (self.verdict(), &self.first_finding) {
+            (Verdict::Valid, _) => "valid".to_owned(),
+            (Verdict::Invalid, Some(first)) => format!("invalid with seed {}", first.seed),
+            (_, Some(_)) => format!("unknown, because {} runs are undecided", self.findings),
+            (_, None) => "unknown, because no operation was answered".to_owned(),
+        }
     }
 }
 
@@ -138,20 +147,10 @@ impl fmt::Display for SeedsSummary {
         writeln!(f, "nodes crashed:   in {} runs", self.runs_with_crash)?;
         writeln!(f, "recovery, worst: {} ms", self.recovery_max.as_millis())?;
         writeln!(f, "trace hash:      {:016x}", self.trace_hash)?;
-        for Finding { seed, setup, violation } in &self.first_findings {
+        if let Some(Finding { seed, setup, violation }) = &self.first_finding {
             writeln!(f, "seed {seed}: {violation}")?;
             writeln!(f, "    setup: {setup}")?;
         }
-        if self.findings > self.first_findings.len() as u64 {
-            writeln!(f, "and {} more seeds", self.findings - self.first_findings.len() as u64)?;
-        }
-        let findings = self.findings;
-        let verdict = match self.verdict() {
-            Verdict::Valid => "valid".to_owned(),
-            Verdict::Invalid => format!("invalid; {findings} of {runs} runs are not valid"),
-            Verdict::Unknown if findings == 0 => "unknown; no operation was answered".to_owned(),
-            Verdict::Unknown => format!("unknown; {findings} of {runs} runs are undecided"),
-        };
-        writeln!(f, "verdict:         {verdict}")
+        Ok(())
     }
 }

@@ -191,7 +191,11 @@ impl World {
         );
         if let Err(error) = running.machine.install(received) {
             let node = self.nodes[at.node].id.0;
-            return self.report_violation(Violation::Crash { node, message: error.to_string() });
+            return self.report_violation(Violation::Crash {
+                node,
+                message: error.to_string(),
+                location: None,
+            });
         }
         // The snapshots belong to the state that was replaced.
         running.snapshots.clear();
@@ -257,7 +261,7 @@ pub(super) struct Sending {
     from: usize,
     /// The process that sent it.
     boot: u64,
-    to: usize,
+    pub(super) to: usize,
     group: GroupId,
     lives: [u64; 2],
     message: Box<Message>,

@@ -18,6 +18,7 @@ use super::operator::Task;
 use super::plan::{Action, Fate, MessageRule, Plan, Rule, Target};
 use super::sensing::Sensor;
 use super::signal::{Facts, ReplicaEvent, Signal};
+use super::story::Topic;
 use super::streams::rng_stream;
 use super::world::World;
 
@@ -60,14 +61,14 @@ impl Steering {
             ActiveRule {
                 rule: rule.clone(),
                 guard: Facts::new(&rule.conditions, &rule.after),
-                rng: rng_stream(plan.seed.into(), &format!("{rule:?} {copies}")),
+                rng: rng_stream(plan.seed, &format!("{rule:?} {copies}")),
                 rests_until: 0,
             }
         };
         Steering {
             rules: plan.rules.iter().enumerate().map(activate).collect(),
             messages: plan.messages.clone(),
-            message_rng: rng_stream(plan.seed.into(), "messages"),
+            message_rng: rng_stream(plan.seed, "messages"),
             sensors: BTreeMap::new(),
             behaviour: Behaviour::default(),
         }
@@ -150,7 +151,8 @@ impl World {
         for at in nodes.into_iter().map(|node| ReplicaId { node, group }) {
             self.trace.record_event(self.now, format_args!("nemesis {action:?} {at}{length}"));
             if let Some(effect) = action.describe_effect() {
-                self.trace.record_explanation(self.now, format_args!("{at:#} {effect}{length}"));
+                let topic = Topic::Fault(if action.has_duration() { duration } else { 0 });
+                self.trace.note(self.now, topic, format_args!("{at:#} {effect}{length}"));
             }
             self.act_on(at, action, duration);
         }

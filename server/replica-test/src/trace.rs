@@ -1,13 +1,10 @@
 //! The trace of a run: one line for each event, and a hash over all lines.
 
-use std::collections::VecDeque;
 use std::fmt::Write as _;
 use std::hash::Hasher;
 
 use super::options::TraceMode;
-
-/// Maximum number of events that are kept for the explanation of a violation.
-const LAST_EVENTS_MAX: usize = 12;
+use super::story::{Note, Topic};
 
 /// FNV-1a for bytes, and a multiply-rotate step for words. Gives the same hash in every process and
 /// build.
@@ -47,8 +44,8 @@ pub(super) struct Trace {
     hasher: StableHasher,
     line: String,
     text: Option<String>,
-    /// The last faults and changes of roles and members, if the text is stored.
-    pub(super) last_events: VecDeque<String>,
+    /// The events in words, if the text is stored.
+    pub(super) notes: Vec<Note>,
 }
 
 impl Trace {
@@ -57,16 +54,19 @@ impl Trace {
             TraceMode::Hash => None,
             TraceMode::Text => Some(String::new()),
         };
-        let last_events = VecDeque::new();
-        Trace { hasher: StableHasher::default(), line: String::new(), text, last_events }
+        Trace { hasher: StableHasher::default(), line: String::new(), text, notes: Vec::new() }
     }
 
     /// Records an event in words, for the explanation of a violation. It is no part of the trace.
-    pub(super) fn record_explanation(&mut self, time: u64, event: std::fmt::Arguments<'_>) {
+    pub(super) fn note(&mut self, time: u64, topic: Topic, event: std::fmt::Arguments<'_>) {
         if self.text.is_some() {
-            self.last_events.push_back(format!("  {:>7.3} s  {event}", time as f64 / 1e6));
-            self.last_events.drain(..self.last_events.len().saturating_sub(LAST_EVENTS_MAX));
+            self.notes.push(Note { time, topic, text: event.to_string() });
         }
+    }
+
+    /// Records a note about the cluster.
+    pub(super) fn record_explanation(&mut self, time: u64, event: std::fmt::Arguments<'_>) {
+        self.note(time, Topic::Cluster, event);
     }
 
     /// Records an event at `time` (virtual microseconds).

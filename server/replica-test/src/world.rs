@@ -33,6 +33,7 @@ use super::report::{SimulationReport, Violation};
 use super::resharding::Resharding;
 use super::setup::{self, settings};
 use super::steering::Steering;
+use super::story::{self, DisplayEvent};
 use super::streams::rng_stream;
 use super::trace::Trace;
 use super::watcher::Watcher;
@@ -42,7 +43,7 @@ use systems::setup::Setup;
 const EVENTS_MAX: u64 = 5_000_000;
 
 /// Longest pause of a client between two operations, without a plan (microseconds).
-const THINK_MAX: u64 = 220_000;
+pub(super) const THINK_MAX: u64 = 220_000;
 /// Number of additional nodes that are not members at first, if membership changes.
 const SPARES: u64 = 2;
 /// Number of clients that hold leases.
@@ -137,26 +138,21 @@ pub(super) struct PlannedRun {
     pub(super) report: SimulationReport,
     pub(super) behaviour: Behaviour,
     pub(super) events: u64,
-    /// The last faults and changes of roles and members; empty without the text of the trace.
-    pub(super) last_events: Vec<String>,
 }
 
 /// Runs the plan in this file, which the guided search wrote. The report has the whole trace.
 pub fn run_plan_file(path: &Path, bug: Option<Bug>) -> Result<SimulationReport, String> {
-    Ok(run_plan(&Plan::read(path)?, bug, TraceMode::Text).report)
+    Ok(run_plan(&Plan { bug, ..Plan::read(path)? }, TraceMode::Text).report)
 }
 
 /// Runs one simulation whose faults follow a plan.
-pub(super) fn run_plan(plan: &Plan, bug: Option<Bug>, trace: TraceMode) -> PlannedRun {
-    let (setup, safety) = (plan.setup.clone(), Duration::from_millis(plan.faults_ms.into()));
-    let standard = SimulationOptions::standard(plan.seed.into());
-    let mut world = World::new(SimulationOptions { setup, safety, bug, trace, ..standard });
-    world.steering = Some(Steering::new(plan));
+pub(super) fn run_plan(plan: &Plan, trace: TraceMode) -> PlannedRun {
+    let mut world = World::new(SimulationOptions { trace, ..plan.options() });
+    world.steering = (!plan.random_faults).then(|| Steering::new(plan));
     world.think_max = u64::from(plan.think_ms) * 1_000;
     let recovery = world.run();
     let behaviour = world.steering.take().map(|it| it.behaviour).unwrap_or_default();
-    let last_events = std::mem::take(&mut world.trace.last_events).into();
-    PlannedRun { behaviour, last_events, events: world.events, report: world.into_report(recovery) }
+    PlannedRun { behaviour, events: world.events, report: world.into_report(recovery) }
 }
 
 impl World {
@@ -305,7 +301,10 @@ impl World {
                 break;
             }
             self.now = time;
-            self.happen(event);
+            match event.node() {
+                Some(node) => _ = self.catch_panic(node, |world| world.happen(event)),
+                None => self.happen(event),
+            }
             if let Some(healed_at) = self.healed_at
                 && self.clients.iter().all(Client::has_recovered)
                 && self.is_settled()
@@ -415,8 +414,7 @@ impl World {
         node: usize,
     ) {
         let Client { process, key, .. } = self.clients[client];
-        self.trace.record_event(self.now, format_args!("p{process} {kind:?} {f} {key} {value}"));
-        self.history.push(HistoryEvent {
+        let event = HistoryEvent {
             index: self.history.len() as u64,
             time: self.now * 1_000,
             scheduled: None,
@@ -427,16 +425,22 @@ impl World {
             value,
             error: error.map(Into::into),
             node: Some(self.event_names[node].as_str().into()),
-        });
+        };
+        self.trace.record_event(self.now, format_args!("{}", DisplayEvent(&event)));
+        self.history.push(event);
     }
 
     fn into_report(mut self, recovery: Option<u64>) -> SimulationReport {
         let checks = self.options.checks;
         let mut violation = self.violation.take();
+        let mut counterexample = None;
         if violation.is_none() {
             violation = match judge(&self.history) {
                 Judgement::Valid => None,
-                Judgement::Invalid(summary) => Some(Violation::NotLinearizable { summary }),
+                Judgement::Invalid(summary, example) => {
+                    counterexample = example;
+                    Some(Violation::NotLinearizable { summary })
+                }
                 Judgement::Undecided(summary) => Some(Violation::Undecided { summary }),
             };
         }
@@ -464,7 +468,12 @@ impl World {
         }
         self.coverage.count(Counter::Runs);
         self.coverage.add(Counter::PlainSetups, u64::from(self.setup.is_plain()));
+        let story = violation.as_ref().filter(|_| self.options.trace == TraceMode::Text);
+        let story = story.map(|violation| {
+            story::tell(violation, counterexample.as_ref(), &self.trace.notes, &self.history)
+        });
         SimulationReport {
+            story: story.unwrap_or_default(),
             seed: self.options.seed,
             setup: self.setup.to_string(),
             history: self.history,

@@ -1,6 +1,7 @@
 //! The options of the subcommands `simulate` and `model-check`.
 
 use std::ops::Range;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use check::usage::{BadUsage, duration, no_planted_bugs, unknown_name_error};
@@ -15,6 +16,9 @@ pub struct SimulateArgs {
     /// Seeds, such as `7` or `0..1000`
     #[arg(long, default_value = "0..1000", value_parser = parse_seeds)]
     pub seeds: Range<u64>,
+    /// Time after which no further seed begins
+    #[arg(long, value_parser = duration, value_name = "TIME")]
+    pub budget: Option<Duration>,
     /// Nodes of each cluster; without it three or five, at random
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..=9))]
     pub nodes: Option<u64>,
@@ -32,6 +36,9 @@ pub struct SimulateArgs {
     /// Print the whole trace, of the first seed only
     #[arg(long)]
     pub trace: bool,
+    /// Folder for results
+    #[arg(long, default_value = "results", value_name = "FOLDER")]
+    pub out: PathBuf,
 }
 
 /// Options of `model-check`.

@@ -71,6 +71,8 @@ pub struct Entry {
     pub rate: Option<Rate>,
     /// The scenario that reproduces the defect, and is expected to fail until the defect is fixed.
     pub scenario: Option<Scenario>,
+    /// The text of a fault plan, in place of `scenario` for a finding in the store's simulation.
+    pub plan: Option<String>,
     /// The `finding` table, which release dbbe8669 wrote in place of the fields above. Converted
     /// when the file is read.
     #[serde(skip_serializing, rename = "finding")]
@@ -240,6 +242,9 @@ impl Entry {
             return Some(reason.replace("\nhint:", ";"));
         }
         let whole = self.failures.iter().find(|failure| failure.is_whole_check());
+        if let Some(whole) = whole.filter(|_| self.plan.is_some()) {
+            return Some(format!("the entry accepts every “{whole}”, whatever the defect"));
+        }
         if let Some(whole) = whole.filter(|_| self.released.is_none() && self.leave_out.is_empty())
         {
             return Some(format!(
@@ -299,7 +304,8 @@ impl Entry {
     /// Refuses an entry that would turn a check off in all runs: its signature names only the
     /// check, and the failure `needs` no fault and no setting.
     pub fn check_width(&self, needs: &FaultsAndSettings) -> Result<(), String> {
-        let whole = self.failures.iter().find(|failure| failure.is_whole_check());
+        // An entry with a plan leaves the checks of all runs with processes on.
+        let whole = self.failures.iter().find(|it| it.is_whole_check() && self.plan.is_none());
         match whole
             .filter(|_| needs.is_empty() && self.leave_out.is_empty() && self.released.is_none())
         {

@@ -192,7 +192,7 @@ fn scenario(run: &Path) -> anyhow::Result<Scenario> {
 
 /// The path of a finding's scenario (`.toml`), given that path or the path of the finding's `.html`
 /// or `.md` page.
-fn file_of(finding: &Path) -> PathBuf {
+pub fn file_of(finding: &Path) -> PathBuf {
     let is_page =
         finding.extension().is_some_and(|extension| extension == "html" || extension == "md");
     if is_page { finding.with_extension("toml") } else { finding.to_owned() }

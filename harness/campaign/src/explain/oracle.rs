@@ -26,6 +26,9 @@ pub enum OracleAnswer {
 pub struct Oracle {
     /// The signatures to look for. A run that matches any of them has reproduced the failure.
     pub wanted: Vec<Signature>,
+    /// Further symptoms of the same defect, such as a failed recovery. They count too, unless a
+    /// crash or an accepted finding explains them.
+    pub consequences: Vec<Signature>,
     /// The accepted findings. Their failures do not count as [`OracleAnswer::Other`].
     pub accepted: Accepted,
     pub faults: FaultEffects,
@@ -33,20 +36,27 @@ pub struct Oracle {
 
 impl Oracle {
     pub fn new(wanted: Vec<Signature>, faults: FaultEffects) -> Oracle {
-        Oracle { wanted, accepted: Accepted::default(), faults }
+        Oracle { wanted, consequences: Vec::new(), accepted: Accepted::default(), faults }
     }
 
     pub fn is_same(&self, seen: &Signature) -> bool {
         self.wanted.iter().any(|wanted| wanted.matches_failure(seen))
     }
 
-    pub(crate) fn classify_run(&self, run: &Evidence) -> OracleAnswer {
-        if run.failures.iter().any(|seen| self.is_same(seen)) {
+    pub fn classify_run(&self, run: &Evidence) -> OracleAnswer {
+        let unaccepted = self.accepted.unaccepted_failures(run);
+        let is_consequence = |seen: &Signature| {
+            run.causes_of(seen).is_empty()
+                && self.consequences.iter().any(|it| it.matches_failure(seen))
+        };
+        if run.failures.iter().any(|seen| self.is_same(seen))
+            || unaccepted.iter().any(is_consequence)
+        {
             OracleAnswer::Same
         } else if run.failures.iter().any(Signature::is_slow_start) {
             // The load never began, so the run says nothing about the wanted failure.
             OracleAnswer::NotReached("start: the cluster did not start in time".to_owned())
-        } else if let Some(other) = self.accepted.unaccepted_failures(run).first() {
+        } else if let Some(other) = unaccepted.first() {
             OracleAnswer::Other(other.to_string())
         } else if let Some(accepted) = run.masking_failures().next() {
             OracleAnswer::NotReached(format!(
@@ -84,6 +94,17 @@ mod tests {
     const LOST: &str = "check = 'crash', message = 'lost'";
     const GAUGE: &str = "check = 'crash', message = 'gauge'";
     const DOWN: &str = "check = 'recovery', asked = 'status'";
+
+    #[test]
+    fn a_consequence_counts_unless_another_defect_explains_it() {
+        let [lost, gauge, down] = [LOST, GAUGE, DOWN].map(Signature::example);
+        let oracle = Oracle::new(vec![lost], FaultEffects::Required);
+        let oracle = Oracle { consequences: vec![down.clone()], ..oracle };
+        assert_eq!(oracle.classify_run(&Evidence::example(&[], &[DOWN])), OracleAnswer::Same);
+        let mut run = Evidence::example(&[], &[GAUGE, DOWN]);
+        run.consequences.push((down, vec![gauge]));
+        assert!(matches!(oracle.classify_run(&run), OracleAnswer::Other(_)));
+    }
 
     #[test]
     fn a_run_passes_only_if_it_could_have_failed() {

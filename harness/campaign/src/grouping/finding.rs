@@ -166,6 +166,7 @@ impl Finding {
         let had = &self.smallest.run.evidence.conditions.had;
         !self.signature().is_silent_crash()
             && (!self.signature().is_whole_check()
+                || !self.smallest.run.plan.is_empty()
                 || !self.required_faults_and_settings().unwrap_or(had).is_empty())
     }
 
@@ -276,7 +277,7 @@ fn best_example<'a>(
         let smallest = explanation.and_then(|it| it.smaller_run.as_ref()).unwrap_or(&it.run);
         let trigger = explanation.and_then(|it| it.trigger.as_ref());
         (
-            it.run.folder.is_some(),
+            it.run.folder.is_some() || !it.run.plan.is_empty(),
             !it.primary().signature.may_be_loss(),
             // Only a simulated run repeats exactly, and can be traced.
             smallest.is_simulated,

@@ -26,6 +26,9 @@ pub(crate) use self::observations::Observations;
 pub(crate) use self::usual_lines::UsualLines;
 use crate::acceptance::Label;
 
+/// The beginning of the check of each failure in the store's simulation.
+pub const STORE_SIMULATION: &str = "simulated: ";
+
 /// Identifies a run. The number is random, so that the runs of different shards differ too.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct RunId(pub u64);
@@ -100,6 +103,9 @@ pub struct RunOutcome {
     /// A shell command that repeats the run in a fresh checkout. Empty for a valid run.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub portable_command: String,
+    /// The text of the fault plan of a failure in the store's simulation, if it was shrunk.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub plan: String,
     /// The error message of a run that the harness refused or could not complete.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub error: String,

@@ -10,6 +10,7 @@ use report::words;
 use runner::run::command_line;
 
 use crate::evaluation::{Evaluation, FailureAge, Item, ItemKind, Note, Novelty, finding_file};
+use crate::outcome::STORE_SIMULATION;
 use crate::render::markdown::{JobSummary, escaped};
 use crate::render::page::{encode_path, verdict_symbol};
 
@@ -58,7 +59,11 @@ impl Item {
         self.detail.as_ref().map(|detail| one_line(&words::shorten(detail, maximum)))
     }
 
-    /// The quoted path of a finding's scenario file. A finding in the store's simulation has none.
+    fn is_in_store_simulation(&self) -> bool {
+        self.failures.iter().any(|it| it.check.starts_with(STORE_SIMULATION))
+    }
+
+    /// The quoted path of a finding's scenario file, or of its fault plan.
     fn scenario_in(&self, folder: &Path) -> Option<String> {
         let (ItemKind::Finding(number) | ItemKind::Suspect(number)) = self.kind else {
             return None;
@@ -97,8 +102,9 @@ impl Item {
         let scenario = self.scenario_in(folder);
         lines.extend(self.widening(folder));
         // The scenario file has all options, which would fill the screen.
+        let repeat = if self.is_in_store_simulation() { "replay" } else { "--scenario" };
         let short =
-            scenario.map(|file| command_line::with_arguments(&[format!("--scenario {file}")]));
+            scenario.map(|file| command_line::with_arguments(&[format!("{repeat} {file}")]));
         let command = short
             .iter()
             .chain(&self.command)
@@ -188,9 +194,9 @@ impl Evaluation {
             );
         }
         text += &lines(&[suspects, rest].concat());
-        if let Some((item, file)) =
-            findings.iter().find_map(|item| Some((item, item.scenario_in(folder)?)))
-        {
+        let with_files = findings.iter().filter_map(|item| Some((item, item.scenario_in(folder)?)));
+        // A fault plan is the fastest to confirm.
+        if let Some((item, file)) = with_files.min_by_key(|(it, _)| !it.is_in_store_simulation()) {
             let program = command_line::program();
             text += &format!("next        {program} confirm {file}  # test your fix\n");
             if matches!(item.kind, ItemKind::Finding(number) if self.findings[number - 1].can_be_accepted())

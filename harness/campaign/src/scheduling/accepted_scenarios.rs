@@ -59,6 +59,7 @@ impl Driver<'_> {
         }
         let oracle = Oracle {
             wanted: entry.failures.clone(),
+            consequences: Vec::new(),
             accepted: campaign.accepted.clone(),
             faults: FaultEffects::Required,
         };

@@ -172,6 +172,7 @@ impl Driver<'_> {
         spec.seed = spec.seed.map(|seed| seed.wrapping_add(1 + u64::from(rate.runs)));
         let oracle = &Oracle {
             wanted: vec![finding.signature().in_any_workload()],
+            consequences: Vec::new(),
             accepted: self.recorder.campaign.accepted.clone(),
             faults: FaultEffects::Required,
         };

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use platform::output;
 use report::recorded_run::RecordedRun;
+use runner::failure::is_limit;
 use runner::run::RunSpec;
 use runner::run::prepare::subject::Subject;
 use runner::run::spec::observation;
@@ -72,7 +73,9 @@ pub fn confirm(runs: &ChildRuns, question: &Question<'_>) -> anyhow::Result<Conf
     let account = Confirmation {
         rate: finding.rate,
         asked: question.runs,
-        can_search: !space.faults(spec.world).is_empty(),
+        // A limit holds only for the faults and the cluster of its scenario.
+        can_search: !space.faults(spec.world).is_empty()
+            && !finding.failures.iter().any(|it| is_limit(&it.check)),
         has_untried_points: spec.steps.iter().any(Step::is_at_event),
         ..Confirmation::default()
     };

@@ -7,18 +7,16 @@ use std::time::Duration;
 use anyhow::Context;
 use check::usage::{BadUsage, duration};
 use clap::Args;
-use planted_bugs::Bug;
 use platform::cpu;
 use report::exit_code::{Exit, Tally};
 use report::{stdout, words};
 use workloads::checker::Verdict;
 
-use super::super::options::{SimulationOptions, TraceMode};
+use super::super::options::TraceMode;
 use super::super::plan::Plan;
-use super::super::report::Violation;
-use super::super::world::{PlannedRun, run, run_plan};
-use super::found::command_with_bug;
-use super::{Attempt, Search};
+use super::super::world::run_plan;
+use super::{Attempt, Found, Search};
+use crate::commands::threads;
 use crate::worlds::{parse_bug, parse_seeds};
 
 /// With `--random`, the search with seed N simulates the seeds from N times this number on.
@@ -50,26 +48,33 @@ pub struct ExploreArgs {
     pub out: PathBuf,
 }
 
-/// The result of a search, and the processor time that it needed.
-struct Timed<T> {
-    found: T,
-    time: Duration,
-}
-
 /// Makes a search with each seed, or repeats a run.
 pub fn explore(args: &ExploreArgs) -> anyhow::Result<Tally> {
     let bug = parse_bug(args.bug.as_deref())?;
     if let Some(path) = &args.plan {
-        return repeat(path, bug, args.trace);
+        let plan = Plan::read(path).map_err(BadUsage)?;
+        return Ok(repeat(&Plan { bug: bug.or(plan.bug), ..plan }, args.trace));
     }
     let mut tally = Tally::default();
     let mut times = Vec::new();
     for seed in args.seeds.clone() {
-        times.push(if args.random {
-            search_at_random(args, seed, bug, &mut tally)
-        } else {
-            search_with_guidance(args, seed, bug, &mut tally)?
-        });
+        let mut search = Search::new(seed, bug);
+        let attempt = |number: u64| {
+            if !args.random {
+                return search.attempt();
+            }
+            let seed = seed.wrapping_mul(SEEDS_OF_A_SEARCH).wrapping_add(number);
+            let plan = Plan { bug, ..Plan::random(seed) };
+            Attempt::new(&plan, run_plan(&plan, TraceMode::Hash).report, number as u32 + 1)
+        };
+        let (found, time) = first(seed, args.budget, &mut tally, attempt).unzip();
+        times.push(time);
+        if let Some(found) = found {
+            keep(found, &args.out.join("explore"), &mut tally)?;
+        } else if !args.random {
+            let behaviours = words::count(search.features() as u64);
+            stdout::print(&format!("  {behaviours} behaviours\n"), &mut tally);
+        }
     }
     let found = times.iter().flatten().count();
     if times.len() > 1 {
@@ -84,75 +89,48 @@ pub fn explore(args: &ExploreArgs) -> anyhow::Result<Tally> {
     Ok(tally)
 }
 
-fn repeat(path: &Path, bug: Option<Bug>, has_trace: bool) -> anyhow::Result<Tally> {
-    let plan = Plan::read(path).map_err(BadUsage)?;
-    let PlannedRun { report, last_events, .. } = run_plan(&plan, bug, TraceMode::Text);
+/// Makes the run of a plan, and prints its result.
+pub fn repeat(plan: &Plan, has_trace: bool) -> Tally {
+    let report = run_plan(plan, TraceMode::Text).report;
     let verdict = report.verdict();
     let mut tally = Tally::from(verdict);
-    stdout::print(&report.trace.filter(|_| has_trace).unwrap_or_default(), &mut tally);
+    let trace = report.trace.filter(|_| has_trace).unwrap_or_default();
     let result = match report.violation {
-        Some(violation) => describe(&violation, &last_events),
+        Some(violation) => {
+            format!("{}\n{}", Exit::from(verdict).label(), violation.describe(&report.story))
+        }
         None if verdict == Verdict::Valid => "valid\n".to_owned(),
         None => "unknown: no operation was answered\n".to_owned(),
     };
-    stdout::print(&format!("trace hash: {:016x}\n{result}", report.trace_hash), &mut tally);
-    Ok(tally)
+    let (setup, hash) = (report.setup, report.trace_hash);
+    stdout::print(&format!("setup: {setup}\n{trace}trace hash: {hash:016x}\n{result}"), &mut tally);
+    tally
 }
 
-/// Searches with coverage guidance. Returns the time to the first violation.
-fn search_with_guidance(
-    args: &ExploreArgs,
-    seed: u64,
-    bug: Option<Bug>,
-    tally: &mut Tally,
-) -> anyhow::Result<Option<Duration>> {
-    let mut search = Search::new(seed, bug);
-    let Some(Timed { mut found, time }) = first(seed, args.budget, tally, |_| search.attempt())
-    else {
-        stdout::print(&format!("  {} behaviours\n", words::count(search.features() as u64)), tally);
-        return Ok(None);
-    };
+/// Prints a new violation, and writes its plan to `folder`.
+pub(crate) fn keep(mut found: Found, folder: &Path, tally: &mut Tally) -> anyhow::Result<()> {
     found.shorten();
-    let folder = args.out.join("explore");
-    std::fs::create_dir_all(&folder).with_context(|| format!("create {}", folder.display()))?;
-    let (_, command) = found.write(&folder)?;
-    let description = describe(&found.violation, &found.last_events());
-    stdout::print(&format!("{description}  repeat  {command}\n"), tally);
-    Ok(Some(time))
-}
-
-/// Searches with random seeds. Returns the time to the first violation.
-fn search_at_random(
-    args: &ExploreArgs,
-    seed: u64,
-    bug: Option<Bug>,
-    tally: &mut Tally,
-) -> Option<Duration> {
-    let attempt = |number: u64| {
-        let seed = seed.wrapping_mul(SEEDS_OF_A_SEARCH).wrapping_add(number);
-        let report = run(&SimulationOptions { bug, ..SimulationOptions::standard(seed) });
-        let verdict = report.verdict();
-        match (verdict, report.violation) {
-            (Verdict::Invalid, Some(violation)) => Attempt::Violation((seed, violation)),
-            (Verdict::Valid, _) => Attempt::Valid,
-            _ => Attempt::Undecided,
-        }
-    };
-    let Timed { found: (seed, violation), time } = first(seed, args.budget, tally, attempt)?;
-    let command = command_with_bug(&format!("simulate --seeds {seed}"), bug);
-    stdout::print(&format!("  {violation}\n  repeat  {command}\n"), tally);
-    Some(time)
+    stdout::print(&found.describe(), tally);
+    found.measure(threads(), None);
+    std::fs::create_dir_all(folder).with_context(|| format!("create {}", folder.display()))?;
+    let file = record::program::quoted(found.write(folder)?.as_os_str());
+    let program = record::program::command();
+    let next = format!(
+        "  repeat  {program} replay {file}\n  next    {program} confirm {file}  # test your fix\n"
+    );
+    stdout::print(&next, tally);
+    Ok(())
 }
 
 /// Makes attempts, numbered from 0, until one finds something or the budget is used up. Prints the CPU time spent,
 /// which depends less on other work than elapsed time does. The search counts once in the tally, as unknown if it
 /// decided none of its runs.
-fn first<T>(
+fn first(
     seed: u64,
     budget: Duration,
     tally: &mut Tally,
-    mut attempt: impl FnMut(u64) -> Attempt<T>,
-) -> Option<Timed<T>> {
+    mut attempt: impl FnMut(u64) -> Attempt,
+) -> Option<(Found, Duration)> {
     let began = cpu::of_thread();
     let mut runs = 0_u64;
     let mut undecided = 0_u64;
@@ -180,14 +158,9 @@ fn first<T>(
                 words::format_count(runs, "run")
             );
             stdout::print(&line, tally);
-            return found.map(|found| Timed { found, time });
+            return found.map(|found| (found, time));
         }
     }
-}
-
-fn describe(violation: &Violation, last_events: &[String]) -> String {
-    let events: String = last_events.iter().map(|event| format!("{event}\n")).collect();
-    format!("  {violation}\n  last events before it:\n{events}")
 }
 
 fn seconds(time: Duration) -> String {
@@ -215,13 +188,13 @@ mod tests {
 
     #[test]
     fn a_search_needs_a_decided_run() {
-        let exit = |attempt: fn(u64) -> Attempt<()>| {
+        let exit = |attempt: fn(u64) -> Attempt| {
             let mut tally = Tally::default();
             first(0, Duration::ZERO, &mut tally, attempt);
             tally.exit()
         };
         assert_eq!(exit(|_| Attempt::Valid), Exit::Valid);
         assert_eq!(exit(|_| Attempt::Undecided), Exit::Unknown);
-        assert_eq!(exit(|_| Attempt::Violation(())), Exit::Invalid);
+        assert_eq!(exit(|_| Attempt::Violation(Box::new(Found::example(1)))), Exit::Invalid);
     }
 }

@@ -9,9 +9,10 @@ use rand_chacha::ChaCha8Rng;
 use systems::setup::SetupSpec;
 
 use super::super::behaviour::Feature;
-use super::super::plan::{Action, FORMAT, Fate, MessageRule, Plan, Rule, Target};
+use super::super::plan::{Action, Fate, MessageRule, Plan, Rule, Target};
 use super::super::setup::{MEMBERS_CHANGE, NODES, PARAMETERS, SNAPSHOT_ENTRIES, TAIL};
 use super::super::signal::{Condition, ReplicaEvent, Signal};
+use super::super::streams::rng_stream;
 
 /// Maximum numbers of rules and of message rules in a random plan.
 pub(super) const RULES_MAX: usize = 14;
@@ -91,15 +92,29 @@ pub(super) fn random_plan(rng: &mut ChaCha8Rng) -> Plan {
     for _ in 0..rng.random_range(0..=3) {
         rules.extend(reactions(signal(rng), rng));
     }
+    let seed = rng.random::<u32>().into();
     Plan {
-        format: FORMAT,
-        seed: rng.random(),
         setup,
         faults_ms: pick(&[3_000, 3_000, 5_000, 8_000], rng),
         think_ms: pick(&[60, 220, 220, 500], rng),
         rules,
         messages: (0..rng.random_range(0..=4)).map(|_| message_rule(rng)).collect(),
+        random_faults: false,
+        ..Plan::random(seed)
     }
+}
+
+/// `plan` with another seed. Every other variation also gets the faults of a new plan, because
+/// shrinking has removed the rules that one seed did not need, and other seeds may need them.
+pub(super) fn variation(plan: &Plan, number: u64) -> Plan {
+    let other = random_plan(&mut rng_stream(plan.seed, &format!("variation {number}")));
+    let mut varied = Plan { seed: other.seed, ..plan.clone() };
+    if number.is_multiple_of(2) {
+        varied.faults_ms = varied.faults_ms.max(other.faults_ms);
+        varied.rules.extend(other.rules);
+        varied.messages.extend(other.messages);
+    }
+    varied
 }
 
 /// A plan whose run is the same as the parent's until it has this feature at this time, gets further
@@ -116,8 +131,11 @@ pub(super) fn branch(parent: &Plan, (feature, time): (Feature, u64), rng: &mut C
 
 /// Mutates a plan: a new seed and up to three changes, some of which are taken from `mate`.
 pub(super) fn mutate_plan(parent: &Plan, mate: &Plan, rng: &mut ChaCha8Rng) -> Plan {
-    let mut varied =
-        Plan { seed: rng.random(), faults_ms: parent.faults_ms.max(3_000), ..parent.clone() };
+    let mut varied = Plan {
+        seed: rng.random::<u32>().into(),
+        faults_ms: parent.faults_ms.max(3_000),
+        ..parent.clone()
+    };
     for _ in 0..rng.random_range(0..=3) {
         let other = if rng.random_bool(0.5) { mate.clone() } else { random_plan(rng) };
         let place = rng.random_range(0..varied.rules.len());

@@ -19,15 +19,17 @@ use planted_bugs::Bug;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
+use workloads::checker::Verdict;
 
 use super::behaviour::Feature;
 use super::options::TraceMode;
 use super::plan::Plan;
-use super::report::Violation;
+use super::report::SimulationReport;
 use super::streams::rng_stream;
 use super::world::{PlannedRun, run_plan};
 
-pub use command::{ExploreArgs, explore};
+pub(crate) use command::keep;
+pub use command::{ExploreArgs, explore, repeat};
 pub use found::Found;
 
 /// Share of the plans that are drawn anew, and share of the others that are branches.
@@ -40,19 +42,45 @@ const CORPUS_MAX: usize = 48;
 const RAREST_MAX: usize = 1_000;
 
 /// The result of a run.
-enum Attempt<T> {
+pub enum Attempt {
+    /// Every check has passed.
     Valid,
     /// The checker gave up, or no operation was answered.
     Undecided,
-    Violation(T),
+    /// A check has failed.
+    Violation(Box<Found>),
 }
 
-impl<T> Attempt<T> {
-    fn violation(self) -> Option<T> {
+impl Attempt {
+    /// `runs` is the number of runs that the search has made, including this one.
+    fn new(plan: &Plan, report: SimulationReport, runs: u32) -> Attempt {
+        match (report.verdict(), report.violation) {
+            (Verdict::Invalid, Some(violation)) => {
+                Attempt::Violation(Box::new(Found::new(plan.clone(), violation, runs)))
+            }
+            (Verdict::Valid, _) => Attempt::Valid,
+            _ => Attempt::Undecided,
+        }
+    }
+
+    /// The violation of the run, if it had one.
+    pub fn violation(self) -> Option<Found> {
         match self {
-            Attempt::Violation(found) => Some(found),
+            Attempt::Violation(found) => Some(*found),
             Attempt::Valid | Attempt::Undecided => None,
         }
+    }
+}
+
+impl Plan {
+    /// Makes the run.
+    pub fn attempt(&self) -> Attempt {
+        Attempt::new(self, run_plan(self, TraceMode::Hash).report, 1)
+    }
+
+    /// A similar plan with another schedule. Variation 0 is the plan itself.
+    pub fn variation(&self, number: u64) -> Plan {
+        if number == 0 { self.clone() } else { draw::variation(self, number) }
     }
 }
 
@@ -60,6 +88,7 @@ impl<T> Attempt<T> {
 pub struct Search {
     rng: ChaCha8Rng,
     bug: Option<Bug>,
+    runs: u32,
     /// For each feature the number of runs that had it.
     runs_with: Vec<u32>,
     corpus: Vec<Parent>,
@@ -88,7 +117,7 @@ impl Search {
     /// A search that has made no run yet.
     pub fn new(seed: u64, bug: Option<Bug>) -> Search {
         let rng = rng_stream(seed, "search");
-        Search { rng, bug, runs_with: vec![0; Feature::COUNT], corpus: Vec::new() }
+        Search { rng, bug, runs: 0, runs_with: vec![0; Feature::COUNT], corpus: Vec::new() }
     }
 
     /// Makes one run. Returns its violation, if it has one.
@@ -96,18 +125,15 @@ impl Search {
         self.attempt().violation()
     }
 
-    fn attempt(&mut self) -> Attempt<Found> {
-        let plan = self.next_plan();
-        let PlannedRun { report, behaviour, events, .. } =
-            run_plan(&plan, self.bug, TraceMode::Hash);
+    fn attempt(&mut self) -> Attempt {
+        let plan = Plan { bug: self.bug, ..self.next_plan() };
+        self.runs += 1;
+        let PlannedRun { report, behaviour, events } = run_plan(&plan, TraceMode::Hash);
         let mut rarest = behaviour.features;
         rarest.iter().for_each(|(feature, _)| self.runs_with[feature.index()] += 1);
-        match report.violation {
-            // A history that is too hard for the checker shows no defect of the store.
-            Some(Violation::Undecided { .. }) => return Attempt::Undecided,
-            Some(violation) => return Attempt::Violation(Found { plan, bug: self.bug, violation }),
-            None if report.coverage.completed_operations() == 0 => return Attempt::Undecided,
-            None => {}
+        match Attempt::new(&plan, report, self.runs) {
+            Attempt::Valid => {}
+            other => return other,
         }
         if rarest.len() > RAREST_MAX {
             rarest.select_nth_unstable_by_key(RAREST_MAX, |(it, _)| self.runs_with[it.index()]);

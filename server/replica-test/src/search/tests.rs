@@ -5,18 +5,18 @@ use super::super::signal::{Condition, Facts, ReplicaEvent, Signal};
 use super::*;
 
 fn trace(plan: &Plan) -> String {
-    run_plan(plan, None, TraceMode::Text).report.trace.expect("the text was asked for")
+    run_plan(plan, TraceMode::Text).report.trace.expect("the text was asked for")
 }
 
 #[test_tiers::tier(full)]
 fn a_search_finds_no_violation_and_meets_every_event_and_condition_at_full_size() {
     let mut search = Search::new(1, None);
     for _ in 0..300 {
-        if let Some(Found { plan, violation, .. }) = search.step() {
+        if let Some(Found { plan, violation }) = search.step() {
             panic!("{violation}\n{}", plan.to_toml());
         }
     }
-    let met = || search.corpus.iter().map(|it| run_plan(&it.plan, None, TraceMode::Hash).behaviour);
+    let met = || search.corpus.iter().map(|it| run_plan(&it.plan, TraceMode::Hash).behaviour);
     let features: Vec<Feature> = met().flat_map(|it| it.features).map(|(it, _)| it).collect();
     for &event in ReplicaEvent::ALL {
         assert!(features.iter().any(|it| it.signal() == Signal::Event(event)), "{event:?}");
@@ -46,6 +46,9 @@ fn a_plan_comes_back_from_its_file() {
         std::fs::write(&path, plan.to_toml()).unwrap();
         assert_eq!(Plan::read(&path), Ok(plan));
     }
+    let Found { plan, .. } = Found::example(9);
+    let plan = Plan { seed: u64::MAX, bug: Some(Bug::EarlyAck), ..plan };
+    assert_eq!(Plan::parse(&plan.to_toml()), Ok(plan));
 }
 
 #[test_tiers::tier(ci)]
@@ -53,7 +56,7 @@ fn a_branch_repeats_its_parent_up_to_its_fault() {
     let mut rng = rng_stream(5, "test");
     let mut parent = draw::random_plan(&mut rng);
     parent.rules.truncate(1);
-    let behaviour = run_plan(&parent, None, TraceMode::Hash).behaviour;
+    let behaviour = run_plan(&parent, TraceMode::Hash).behaviour;
     let stepping_down =
         |(it, _): &(Feature, u64)| it.signal() == Signal::Event(ReplicaEvent::StepDown);
     let feature = behaviour.features.into_iter().find(stepping_down).expect("a leader is deposed");

@@ -30,7 +30,7 @@ use crate::grouping;
 /// Options of `replay`.
 #[derive(Debug, Args)]
 pub struct ReplaySpec {
-    /// The folder of the run
+    /// The folder of the run, or a fault plan of the in-process search
     pub run: PathBuf,
     /// Number of repetitions
     #[arg(long = "runs", value_name = "RUNS", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=1000))]

@@ -91,7 +91,7 @@ impl CandidateCounts {
 #[derive(Debug, Clone, Args, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ShrinkSpec {
-    /// The folder of a failed run: its verdict is invalid, or its cluster did not recover
+    /// The folder of a run that is invalid or did not recover, or a fault plan of the in-process search
     pub run: PathBuf,
     /// Time limit
     #[arg(long, default_value = "10m", value_parser = duration, value_name = "TIME")]
@@ -102,7 +102,7 @@ pub struct ShrinkSpec {
     /// Number of runs that measure how often the result fails
     #[arg(long = "runs", value_name = "RUNS", default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub runs: u32,
-    /// File for the smallest scenario [default: RUN/shrunk.toml]
+    /// File for the smallest scenario [default: RUN/shrunk.toml, or PLAN.shrunk.toml]
     #[arg(long, value_name = "FILE")]
     pub output: Option<PathBuf>,
     /// The way in which its runs are made.
@@ -185,6 +185,7 @@ fn search(
     let lock = FolderLock::create(&spec.run.join(FOLDER))?;
     let limits = ShrinkLimits { jobs, tries: spec.tries, deadline };
     let oracle = Oracle {
+        consequences: Vec::new(),
         wanted: vec![failure.signature.clone()],
         accepted: goal.accepted.clone(),
         faults: FaultEffects::Required,

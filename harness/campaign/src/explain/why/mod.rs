@@ -134,6 +134,7 @@ pub fn why(runs: &ChildRuns, spec: &WhySpec, progress: Verbosity) -> anyhow::Res
     };
     // A future ends the faults, so those that were still planned never act.
     let oracle = Oracle {
+        consequences: Vec::new(),
         wanted: group
             .signatures()
             .iter()

@@ -29,7 +29,7 @@ use crate::acceptance::EntrySignatures;
 use crate::evaluation::{Campaign, Evaluation, FailureAge, finding_file};
 use crate::explain::kept_test::{self, KeptTest};
 use crate::grouping::Finding;
-use crate::outcome::{RunFailure, ShrinkStage, UsualLines};
+use crate::outcome::{RunFailure, STORE_SIMULATION, ShrinkStage, UsualLines};
 use crate::stored::findings::FindingJson;
 
 const EXTENSIONS: [&str; 3] = ["html", "md", "toml"];
@@ -318,8 +318,12 @@ impl BugReport<'_> {
 
     fn write(&self, root: &Path) -> anyhow::Result<()> {
         let path = |extension| root.join(finding_file(self.number, extension));
+        let plan = &self.finding.smallest.run.plan;
         match &self.run {
             Some(run) => run.scenario.write(&claim(path("toml"))?)?,
+            None if !plan.is_empty() => {
+                files::write_atomically(&claim(path("toml"))?, plan.as_bytes())?
+            }
             // The file may be left over from another finding that had this number.
             None if self.finding.example.run.folder.is_none() => {
                 own_files::remove_file(&path("toml"))?
@@ -355,7 +359,14 @@ impl BugReport<'_> {
             Some(run) if self.has_harness_image() => {
                 ["replay".to_owned(), command_line::quoted(run.as_ref())]
             }
-            _ if self.run.is_none() => return self.finding.smallest.run.local_command().to_owned(),
+            _ if self.run.is_none() => {
+                let run = &self.finding.smallest.run;
+                match scenario.filter(|_| !run.plan.is_empty()) {
+                    Some(plan) => ["replay".to_owned(), command_line::quoted(plan.as_os_str())],
+                    None if run.plan.is_empty() => return run.local_command().to_owned(),
+                    None => return run.portable_command.clone(),
+                }
+            }
             _ => {
                 let saved = PathBuf::from(format!("{}.toml", self.number));
                 [
@@ -370,10 +381,10 @@ impl BugReport<'_> {
     /// Tells the reader how to use the command, and how reliably it repeats the failure.
     fn instructions(&self) -> String {
         let Some(ShownRun { scenario, .. }) = &self.run else {
-            // Only the store's simulation has neither files nor a named system.
-            let is_simulated =
-                self.finding.example.run.folder.is_none() && self.finding.profile.system.is_empty();
-            return if is_simulated {
+            return if !self.finding.smallest.run.plan.is_empty() {
+                "This repeats the simulated run exactly. `replay`, `shrink`, `accept` and `confirm` \
+                 take the file that it writes, or the .toml file beside this page."
+            } else if self.finding.signature().check.starts_with(STORE_SIMULATION) {
                 "This repeats the simulated run exactly."
             } else if self.finding.signature().check == START {
                 "This starts the same cluster."
