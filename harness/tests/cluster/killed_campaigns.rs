@@ -19,11 +19,12 @@ pub(crate) fn tests() -> Vec<Test> {
     let seeded = |seed: u64| {
         let tier = if seed < 4 { Test::ci } else { Test::full };
         tier(&format!("killed_campaigns::at_the_moment_of_seed_{seed}"), &[Python], move || {
-            at_a_random_moment(seed)
+            at_a_random_moment(seed, false)
         })
     };
     let mut tests = Vec::from_iter((0..30).map(seeded));
     tests.extend([
+        Test::ci("killed_campaigns::during_a_control", &[Python], || at_a_random_moment(1, true)),
         Test::ci("killed_campaigns::a_silent_crash_is_kept", &[Python], a_silent_crash_is_kept),
         Test::ci("killed_campaigns::a_full_disk", &[Python, Namespaces], a_full_disk),
         Test::ci("killed_campaigns::crash_points", &[Python, Simulation], crash_points),
@@ -59,8 +60,9 @@ fn abort(mut running: Running<'_>, is_killed: bool) {
 }
 
 /// While the file `armed` exists, each node logs a panic with a message of its own. No panic recurs after
-/// the kill, so only the killed command's runs can fail the result.
-fn at_a_random_moment(seed: u64) {
+/// the kill, so only the killed command's runs can fail the result. With `in_control`, two Ctrl-C come
+/// as soon as the node of a negative control has panicked.
+fn at_a_random_moment(seed: u64, in_control: bool) {
     let dir = folder_with("panics-if-armed");
     let path = |name: &str| dir.path().join(name);
     fs::write(path("n.toml"), SUITE).expect("the folder is ours");
@@ -85,8 +87,17 @@ fn at_a_random_moment(seed: u64) {
     assert!(running.until("a node panics", |_| has_panics()));
     let delay = stream_seed(seed, "moment") % if is_suite { 3_000 } else { 6_000 };
     let moment = Instant::now() + Duration::from_millis(delay);
-    running.until("the moment", |_| has_panics() && Instant::now() >= moment);
-    abort(running, !stream_seed(seed, "signal").is_multiple_of(3));
+    let has_control_panicked = || {
+        let mut logs = find(&path("results"), "n1/log").into_iter();
+        logs.any(|log| {
+            log.to_string_lossy().contains("/runs/control-")
+                && fs::read_to_string(log).is_ok_and(|log| log.contains("lost "))
+        })
+    };
+    running.until("the moment", |_| {
+        has_panics() && if in_control { has_control_panicked() } else { Instant::now() >= moment }
+    });
+    abort(running, !in_control && !stream_seed(seed, "signal").is_multiple_of(3));
     dir.assert_nothing_runs();
     has_panics();
     fs::remove_file(path("armed")).expect("the folder is ours");

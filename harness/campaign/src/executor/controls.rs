@@ -122,10 +122,15 @@ pub fn with_attempts(
 }
 
 /// Executes the short run `spec` in the folder `out`. `None` if the user has already stopped the command.
-pub fn execute(runs: &ChildRuns, spec: &RunSpec, out: &Path) -> std::io::Result<Option<ChildRun>> {
+/// A run that is killed before its checks is checked here.
+pub fn execute(runs: &ChildRuns, spec: &RunSpec, out: &Path) -> anyhow::Result<Option<ChildRun>> {
     let of_services = ResolvedRun::resolve(spec.clone()).map(|run| run.time_of_services());
     let limit = TIMEOUT + spec.recovery_limit * 4 + of_services.unwrap_or_default();
-    Pool::new(runs, 1).one_within((), Request::new(spec.clone(), out), limit)
+    let mut run = Pool::new(runs, 1).one_within((), Request::new(spec.clone(), out), limit)?;
+    if let Some(run) = run.as_mut().filter(|run| run.results.is_none()) {
+        super::jobs::complete_files(run, true)?;
+    }
+    Ok(run)
 }
 
 impl ChildRun {

@@ -105,7 +105,7 @@ fn one(
     name: &str,
 ) -> anyhow::Result<Option<ChildRun>> {
     let out = main.spec.out.join(format!("{name}-{}", random_seed()));
-    Ok(controls::execute(runs, &spec, &out)?)
+    controls::execute(runs, &spec, &out)
 }
 
 /// Returns `otherwise`, unless the run has failed or is undecided. Only such a run keeps its files.

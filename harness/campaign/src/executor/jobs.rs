@@ -235,7 +235,7 @@ fn finish(root: &Path, running: Running, mut run: ChildRun) -> EndedJob {
 }
 
 /// Completes a run that was cut off: checks its files if it `needs_check`, and records them.
-fn complete_files(run: &mut ChildRun, needs_check: bool) -> anyhow::Result<()> {
+pub(super) fn complete_files(run: &mut ChildRun, needs_check: bool) -> anyhow::Result<()> {
     let Some(folder) = run.folder.as_deref() else { return Ok(()) };
     if needs_check && has_load(folder) {
         let recorded = cut_off::read(folder)?;
