@@ -19,6 +19,8 @@ const ORDINARY_RUNS_MIN: u32 = 2;
 #[serde(default)]
 pub(super) struct FunctionCoverage {
     programs: BTreeSet<String>,
+    /// The adapter file's `hunt.own-code`.
+    pub(super) own_code: Vec<String>,
     /// Number of runs whose functions were watched.
     pub(super) runs: u32,
     /// For each function, the number of runs that called it after the start of their cluster.
@@ -76,6 +78,7 @@ impl FunctionCoverage {
 
     pub(super) fn join(&mut self, other: FunctionCoverage) {
         self.programs.extend(other.programs);
+        self.own_code = std::mem::take(&mut self.own_code).max(other.own_code);
         self.runs = self.runs.max(other.runs);
         join_maps(&mut self.counts, other.counts, |own, other| *own = other.max(*own));
         self.ordinary.extend(other.ordinary);
@@ -94,12 +97,18 @@ impl FunctionCoverage {
         }
     }
 
-    /// The coverage as text, such as `4,100 of 25,427 reached`. `None` if no executable has known functions.
+    /// Whether the function or module with this name is the system's own code, and not that of a library.
+    pub(super) fn is_own(&self, name: &str) -> bool {
+        let module = functions::module(name);
+        self.own_code.is_empty() || self.own_code.iter().any(|it| module.starts_with(it))
+    }
+
+    /// The coverage of the system's own code, such as `1,100 of 2,427 reached`. `None` if no executable has known
+    /// functions.
     pub(super) fn totals_text(&self) -> Option<String> {
-        let reached =
-            self.names.keys().filter(|function| self.counts.contains_key(function)).count();
-        let [reached, all] =
-            [reached, self.names.len()].map(|count| report::words::count(count as u64));
+        let own = || self.names.iter().filter(|(_, name)| self.is_own(name));
+        let reached = own().filter(|(function, _)| self.counts.contains_key(function)).count();
+        let [reached, all] = [reached, own().count()].map(|it| report::words::count(it as u64));
         (!self.names.is_empty()).then(|| format!("{reached} of {all} reached"))
     }
 
@@ -116,11 +125,12 @@ impl FunctionCoverage {
         modules
     }
 
-    /// A line for each function: `never`, `start`, `often` or a number of runs, and its name.
+    /// A line for each function: `never`, `start`, `often` or a number of runs, and its name. The system's own
+    /// functions come first.
     pub(super) fn listing(&self) -> String {
-        let by_name: BTreeMap<_, _> =
-            self.names.iter().map(|(function, name)| (name, function)).collect();
-        let line = |(name, function): (&String, &u64)| {
+        let by_name =
+            self.names.iter().map(|(function, name)| (!self.is_own(name), name, function));
+        let line = |(_, name, function): (bool, &String, &u64)| {
             let name = platform::output::one_line(name);
             match self.counts.get(function) {
                 None => format!("never\t{name}\n"),
@@ -129,7 +139,7 @@ impl FunctionCoverage {
                 Some(count) => format!("{count}\t{name}\n"),
             }
         };
-        by_name.into_iter().map(line).collect()
+        BTreeSet::from_iter(by_name).into_iter().map(line).collect()
     }
 }
 
@@ -202,5 +212,8 @@ pub(super) mod tests {
         );
         assert_eq!(coverage.modules()["wal"], Module { reached: 3, missed: vec!["wal.repair"] });
         assert_eq!(coverage.totals_text().unwrap(), "3 of 5 reached");
+        coverage.own_code = vec!["wal".to_owned()];
+        assert!(coverage.listing().ends_with("wal.save\nnever\tlease.grant\n"));
+        assert_eq!(coverage.totals_text().unwrap(), "3 of 4 reached");
     }
 }

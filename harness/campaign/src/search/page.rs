@@ -49,8 +49,9 @@ pub(super) fn render(state: &State, evaluation: &Evaluation, has_ended: bool) ->
 
 fn functions(coverage: &FunctionCoverage) -> Markup {
     let Some(totals) = coverage.totals_text() else { return html! {} };
-    let (entered, never): (Vec<_>, Vec<_>) =
-        coverage.modules().into_iter().partition(|(_, module)| module.reached > 0);
+    let (own, libraries): (Vec<_>, Vec<_>) =
+        coverage.modules().into_iter().partition(|(name, _)| coverage.is_own(name));
+    let (entered, never): (Vec<_>, Vec<_>) = own.into_iter().partition(|(_, it)| it.reached > 0);
     let mut partly: Vec<_> =
         entered.iter().filter(|(_, module)| !module.missed.is_empty()).collect();
     partly.sort_by_key(|(_, module)| std::cmp::Reverse(module.reached));
@@ -61,6 +62,10 @@ fn functions(coverage: &FunctionCoverage) -> Markup {
             p {
                 "Simulated runs record which functions of the nodes are called, except for those of standard libraries. "
                 a href=(FUNCTIONS) { (FUNCTIONS) } " lists each function with the number of runs that called it."
+                @if !libraries.is_empty() {
+                    " This page leaves out " (words::format_count(libraries.len() as u64, "module"))
+                    " of libraries, which that file has at its end."
+                }
             }
             div.scroll tabindex="0" role="region" aria-label="modules" { table {
                 thead { tr { th { "module" } th { "reached" } th { "not reached" } } }

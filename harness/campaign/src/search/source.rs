@@ -176,6 +176,11 @@ impl<'a> Hunt<'a> {
         budget: Budget,
     ) -> Hunt<'a> {
         state.corpus.function_coverage.read_names();
+        state
+            .corpus
+            .function_coverage
+            .own_code
+            .clone_from(&plan.space.adapter_file.hunt().own_code);
         state.faults = plan.space.faults(World::Real).into_iter().map(str::to_owned).collect();
         state.workloads = plan.space.workloads.iter().map(ToString::to_string).collect();
 

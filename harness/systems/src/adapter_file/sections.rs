@@ -341,6 +341,7 @@ pub(crate) struct Replica {
 pub struct LogRules {
     fatal: Vec<Pattern>,
     expected: Vec<Pattern>,
+    repairs: Vec<Pattern>,
     errors: Errors,
     agree: BTreeMap<String, AgreementRule>,
     #[serde(skip)]
@@ -365,6 +366,11 @@ impl LogRules {
     /// Whether this line is never a violation.
     pub fn is_expected(&self, line: &str) -> bool {
         self.expected.iter().any(|pattern| pattern.0.is_match(line))
+    }
+
+    /// Whether this line reports damaged data, or their repair.
+    pub fn is_repair(&self, line: &str) -> bool {
+        self.repairs.iter().any(|pattern| pattern.0.is_match(line))
     }
 
     /// The folder of the adapter file. The paths in stack traces are taken relative to it.
@@ -400,6 +406,8 @@ pub struct HuntRanges {
     pub options: BTreeMap<String, Vec<String>>,
     /// Workloads that are run with local reads.
     pub local_reads: Vec<String>,
+    /// The beginnings of the names of the system's own modules, such as `my_db::`; empty if all are its own.
+    pub own_code: Vec<String>,
     /// Whether the system is the one that the simulation runs.
     pub simulation: bool,
 }
