@@ -37,6 +37,23 @@ jobs:
       - uses: ./.github/actions/prepare
       - run: .ci/run quick
 
+  smoke:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: ./.github/actions/prepare
+      - run: cargo run --locked -p harness -- suite smoke
+      - if: failure()
+        run: cargo run --locked -p harness -- export results --out upload
+      - if: failure()
+        uses: actions/upload-artifact@v7
+        with:
+          name: smoke
+          path: upload
+
   ci:
     runs-on: ubuntu-24.04
     timeout-minutes: 60

@@ -53,6 +53,11 @@ impl FaultClass {
         })
     }
 
+    /// Whether a fault of this class may leave a node with damaged files.
+    pub fn may_damage_files(self) -> bool {
+        self >= FaultClass::PowerLoss || self == FaultClass::Command
+    }
+
     /// The class as a phrase, such as `a power loss`.
     pub fn display_text(self) -> &'static str {
         match self {

@@ -43,7 +43,7 @@ pub trait NodeControl: Send + Sync {
     }
 
     /// Called just before a fault begins.
-    fn note_fault(&self) {}
+    fn note_fault(&self, _class: Option<crate::FaultClass>) {}
 
     /// The time that a node may take to end, if its adapter file says so.
     fn stop_timeout(&self, _node: NodeId) -> Option<Duration> {

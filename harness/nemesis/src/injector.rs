@@ -165,7 +165,7 @@ impl Injector {
             Ok(aim) => aim,
             Err(reason) => return mark_skipped(record, reason),
         };
-        self.control.note_fault();
+        self.control.note_fault(crate::FaultClass::of(planned.kind.name));
         let installed = planned.fault.install(&self.context(index), &mut rng, &mut record);
         if let Some(group) = aim.and_then(|aim| aim.group.as_ref()) {
             record.description += &format!(" (in {group})");

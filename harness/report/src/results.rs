@@ -79,6 +79,8 @@ pub const ADAPTER_FILE: &str = "description";
 pub const SERVICES: &str = "services";
 /// See [`SERVICES`].
 pub const REMARKS: &str = "remarks";
+/// The entry of [`ADAPTER_FILE`] with the parts of the built-in store that the run does not test.
+pub const UNTESTED_PARTS: &str = "untested_parts";
 /// The entry of [`ADAPTER_FILE`] with the limits of all runs of the system.
 pub const LIMITS: &str = "limits";
 

@@ -14,7 +14,7 @@ use crate::assertions::Assertions;
 use crate::exit_code::Exit;
 use crate::metrics::{Metrics, Recording};
 use crate::numbers::RecoveryOutcome;
-use crate::results::{Results, RunFacts, RunInfo};
+use crate::results::{ADAPTER_FILE, Results, RunFacts, RunInfo, UNTESTED_PARTS};
 use crate::{conclusion, disk_losses, metric_lines, shown, words};
 
 /// Whether escape sequences may be used. Colour only repeats what the words say.
@@ -137,6 +137,12 @@ fn render(
         let why = check.reason.as_deref().unwrap_or_default();
         let text = format!("{}: {} ({why})", check.name, shown::shortened_line(&check.summary));
         line(if position == 0 { "untested" } else { "" }, one_line(&text));
+    }
+    if let Some(parts) = run.options[ADAPTER_FILE][UNTESTED_PARTS].as_str()
+        && results.exit() == Exit::Valid
+    {
+        let smoke = format!("{} suite smoke", record::program::command());
+        line("not tested", one_line(&format!("{parts}; before a merge, run `{smoke}`")));
     }
     if let Some(warning) = warning {
         line("warning", one_line(warning));

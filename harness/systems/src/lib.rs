@@ -232,6 +232,8 @@ pub struct SystemOptions {
     pub shards: u16,
     /// Number of log entries between two snapshots of a node.
     pub snapshot_entries: u64,
+    /// Number of sessions that the store keeps; none for its own default.
+    pub sessions: Option<u64>,
     /// Setup of the Breakwater store or of etcd; none for the default one.
     pub setup: Option<Setup>,
     /// The planted bug, if any.

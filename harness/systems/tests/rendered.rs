@@ -32,6 +32,7 @@ fn defaults(entry: &SystemEntry) -> SystemOptions {
         read_mode: ReadMode::Linearizable,
         shards: 1,
         snapshot_entries: SNAPSHOT_ENTRIES,
+        sessions: None,
         setup: None,
         bug: None,
         workload: "set",

@@ -103,7 +103,7 @@ impl Plan {
 
     /// Whether the store's replicas are to be searched in-process, beside the runs.
     pub(super) fn should_explore_replicas(&self) -> bool {
-        self.space.adapter_file.hunt().simulation
+        self.space.adapter_file.is_store()
             && !self.space.is_narrowed
             && self.world != Some(World::Sealed)
     }

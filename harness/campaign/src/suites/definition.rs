@@ -23,6 +23,9 @@ pub const BUILT_IN: [BuiltInSuite; 2] = [
     BuiltInSuite { name: "nightly", text: include_str!("nightly.toml") },
 ];
 
+/// The suite `smoke` for a system of the user's, which may not work in a simulation.
+const SMOKE_OF_ADAPTERS: &str = include_str!("smoke_of_adapters.toml");
+
 /// Maximum number of cases in a suite. More are taken for a mistake in the file.
 const CASES_MAX: usize = 10_000;
 /// Maximum number of runs in one round, because all are planned before the first one starts.
@@ -64,6 +67,8 @@ pub struct Suite {
     pub(super) is_built_in: bool,
     /// Number of times that an invalid run is repeated with the same inputs.
     pub(super) reruns: u32,
+    /// Number of clusters that the in-process search of the store simulates.
+    pub(super) explore: u64,
     /// The requirements that the suite waives, as `--waive` does.
     pub(super) waive: Vec<String>,
     /// All cases, in the order of the file.
@@ -96,6 +101,8 @@ pub struct File {
     about: String,
     #[serde(default = "default_reruns")]
     reruns: u32,
+    #[serde(default)]
+    explore: u64,
     #[serde(default, deserialize_with = "waivers")]
     waive: Vec<String>,
     #[serde(default)]
@@ -144,6 +151,15 @@ pub fn load(name: &str) -> Result<Suite, DefinitionError> {
     let text = systems::read_text(path)
         .map_err(|source| DefinitionError::Read { path: name.to_owned(), source })?;
     parse(&name_of(name), name, &text)
+}
+
+/// Like [`load`], for a suite that is to run on the system of `--adapter`.
+pub(super) fn load_for_adapter(name: &str) -> Result<Suite, DefinitionError> {
+    let suite = match name {
+        "smoke" => Suite { is_built_in: true, ..parse(name, name, SMOKE_OF_ADAPTERS)? },
+        _ => load(name)?,
+    };
+    Ok(Suite { explore: 0, ..suite })
 }
 
 /// The name of the suite that the argument of `suite` selects: `ci` for `tests/ci.toml`.
@@ -214,6 +230,7 @@ fn parse(name: &str, path: &str, text: &str) -> Result<Suite, DefinitionError> {
         about: file.about,
         is_built_in: false,
         reruns: file.reruns,
+        explore: file.explore,
         waive: file.waive,
         cases,
     })

@@ -93,6 +93,7 @@ fn joined(mut whole: Record, mut other: Record) -> Record {
     whole.turns.append(&mut other.turns);
     whole.slowed_by_machine.append(&mut other.slowed_by_machine);
     whole.runs.append(&mut other.runs);
+    whole.explored += other.explored;
     other.skipped.retain(|new| whole.skipped.iter().all(|known| known.case != new.case));
     whole.skipped.append(&mut other.skipped);
     whole.campaign.append(other.campaign);

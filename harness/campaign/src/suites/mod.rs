@@ -28,6 +28,7 @@ pub mod night;
 mod order;
 pub(crate) mod record;
 pub mod regressions;
+mod replicas;
 mod rounds;
 mod sample_report;
 mod select;

@@ -11,12 +11,14 @@ use report::words;
 use runner::run::prepare::subject::Subject;
 use runner::run::spec::random_seed;
 use runner::usage::{BadUsage, check_bug, duration};
+use systems::seed::stream_seed;
 
 use super::definition::{self, Case, Suite};
 use super::files::records;
 use super::last_good::LastGood;
 use super::record::{CaseRecord, FORMAT, Record, Skipped, SuiteRunRecord};
 use super::regressions::RegressionArgs;
+use super::replicas::ReplicaSearch;
 use super::rounds::{Rounds, failed_seeds};
 use super::source::RunningSuite;
 use super::systems::Systems;
@@ -33,6 +35,9 @@ use crate::scheduling::{Driver, EXPLAINING_MIN, ScenarioTarget};
 
 /// Up to this number of cores, there is one concurrent run per core. Larger machines are limited by their disk.
 const SMALL_MACHINE: usize = 8;
+
+/// Under a budget, the in-process search takes at most one in this many seconds.
+const EXPLORED_PART: u32 = 10;
 
 /// Options of `suite`.
 #[derive(Debug, Default, Args)]
@@ -114,7 +119,9 @@ impl Selection {
     /// Loads and checks the suite of this name.
     pub fn new(name: &str, spec: &SuiteSpec) -> Result<Selection, BadUsage> {
         check_bug(spec.bug.as_deref())?;
-        let mut suite = definition::load(name).map_err(|error| BadUsage(error.to_string()))?;
+        let load =
+            if spec.adapter.is_some() { definition::load_for_adapter } else { definition::load };
+        let mut suite = load(name).map_err(|error| BadUsage(error.to_string()))?;
         if let Some(bug) = &spec.bug {
             suite.about = format!("With the planted bug {bug}. {}", suite.about);
             for case in &mut suite.cases {
@@ -138,6 +145,7 @@ impl Selection {
         let record =
             ShardRecord::new(&suite.name, shard, split::plan_fingerprint(&suite.cases), system);
         suite.cases = split::cases_of(shard, &suite.cases)?;
+        suite.explore = suite.explore.div_ceil(shard.count() as u64);
         Ok(Selection { suite, skipped, shard: Some(record), last_good })
     }
 
@@ -220,7 +228,7 @@ impl Selection {
             next_save: Instant::now(),
         };
         let runs = ChildRuns::prepare()?;
-        run_phases(&runs, &mut source, spec, &accepted, limits)?;
+        run_phases(&runs, &mut source, spec, suite.explore, &accepted, limits)?;
 
         let mut record = source.record;
         if let Some(last_good) = last_good {
@@ -238,12 +246,13 @@ impl Selection {
     }
 }
 
-/// Runs the cases, the scenarios of accepted findings and the negative controls, and then explains the
+/// Runs the in-process search on this number of `clusters`, the cases, the scenarios of accepted findings and the negative controls, and then explains the
 /// findings. Leaves the outcomes of all these runs in the record of `source`.
 fn run_phases(
     runs: &ChildRuns,
     source: &mut RunningSuite<'_>,
     spec: &SuiteSpec,
+    clusters: u64,
     accepted: &Accepted,
     limits: JobLimits,
 ) -> anyhow::Result<()> {
@@ -253,6 +262,26 @@ fn run_phases(
     driver.allow_experiments(systems.experiment_spaces(cases));
     driver.check_abandoned_runs(source)?;
     let began = Instant::now();
+    if let Some(clusters) = clusters.checked_sub(source.record.explored).filter(|left| *left > 0) {
+        let shard = spec.shard.shard.map_or(0, |shard| shard.position());
+        // Neither another shard nor a continued suite run may simulate the same clusters again.
+        let seed = stream_seed(source.record.seed, &format!("{shard} {}", source.record.explored));
+        let (threads, bug) = (limits.jobs, spec.bug.as_deref());
+        // An accepted failure must not end the search for other ones.
+        let stops_at_failure = accepted.entries.is_empty();
+        let search =
+            ReplicaSearch { clusters, threads, seed, bug, stops_at_failure, folder: &night.path };
+        let end =
+            limits.deadline.map(|end| began + end.saturating_duration_since(began) / EXPLORED_PART);
+        let found =
+            search.run(|| runs.is_stopped() || end.is_some_and(|end| Instant::now() >= end))?;
+        source.record.explored += found.clusters;
+        let word = if found.outcomes.is_empty() { "valid" } else { "invalid" };
+        driver.record(found.outcomes);
+        driver.save(source)?;
+        let count = words::format_count(found.clusters, "simulated cluster");
+        output::note(&format!("{word:<15} in-process search: {count}"));
+    }
     driver.run(source, limits)?;
     driver.retry_inconclusive(source, false)?;
     for (position, entry) in accepted.entries.iter().enumerate() {

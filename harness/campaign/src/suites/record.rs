@@ -89,6 +89,9 @@ pub(crate) struct Record {
     pub(super) finished: Option<String>,
     pub(super) cases: Vec<CaseRecord>,
     pub(crate) runs: Vec<RunRecord>,
+    /// Number of clusters that the in-process search has simulated.
+    #[serde(default)]
+    pub(super) explored: u64,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) skipped: Vec<Skipped>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -239,6 +242,12 @@ impl Record {
         let mut text = format!("{runs}: {valid} valid, {invalid} invalid, {other} neither");
         if accepted > 0 {
             text += &format!(", {accepted} accepted");
+        }
+        if self.explored > 0 {
+            text += &format!(
+                "; {} in process",
+                words::format_count(self.explored, "simulated cluster")
+            );
         }
         if !self.skipped.is_empty() {
             text +=

@@ -19,6 +19,10 @@ pub(super) fn expected_round_duration(cases: &[Case]) -> Duration {
 /// The lines of `--list`.
 pub(super) fn listing(suite: &Suite, skipped: &[Skipped]) -> String {
     let mut text = format!("{}\n", suite.about);
+    if suite.explore > 0 {
+        text +=
+            &format!("in-process search of {}\n", words::format_count(suite.explore, "cluster"));
+    }
     for Case { record: case, .. } in &suite.cases {
         text.push_str(&format!(
             "{:<12} {:<24} {} ({})\n",

@@ -279,6 +279,7 @@ fn store(args: &BenchArgs, bench: &str) -> Result<Arc<dyn Nodes>, SubjectError> 
         read_mode: ReadMode::Linearizable,
         shards: args.shards,
         snapshot_entries: systems::SNAPSHOT_ENTRIES,
+        sessions: None,
         setup: None,
         bug: None,
         workload: "",

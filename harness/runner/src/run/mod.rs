@@ -51,7 +51,7 @@ use report::effects::EFFECTS;
 use report::exit_code::{Exit, Tally};
 use report::files::{self, WriteError};
 use report::metrics::Recording;
-use report::results::{ADAPTER_FILE, FORMAT, LIMITS, REMARKS, RunInfo, SERVICES};
+use report::results::{ADAPTER_FILE, FORMAT, LIMITS, REMARKS, RunInfo, SERVICES, UNTESTED_PARTS};
 use report::{analysis, checklist, recorded_run, terminal};
 use systems::seed::stream_seed;
 use systems::setup::processes;
@@ -152,7 +152,11 @@ pub fn build_system_and_cluster(
         fsync: spec.fsync,
         read_mode: spec.read_mode,
         shards: spec.shards,
-        snapshot_entries: spec.snapshot_entries,
+        snapshot_entries: options.snapshot_entries(),
+        sessions: processes::session_limit(
+            options.concurrency,
+            spec.time_limit + spec.recovery_limit,
+        ),
         setup: options.setup.clone(),
         bug: spec.bug.clone(),
         workload: options.first().workload.name,
@@ -453,6 +457,9 @@ fn run_info(
     }
     if !adapter_file.limits().is_empty() {
         recorded[ADAPTER_FILE][LIMITS] = adapter_file.limits().into();
+    }
+    if adapter_file.is_store() {
+        recorded[ADAPTER_FILE][UNTESTED_PARTS] = prepare::left_out::untested_parts(options).into();
     }
     if !remarks.is_empty() {
         recorded[ADAPTER_FILE][REMARKS] = remarks.into();

@@ -508,6 +508,17 @@ impl Adapter {
         self.wire().map_or(&[], |wire| wire.parameters)
     }
 
+    /// Whether the nodes are the built-in store, so that the harness knows their limits and can test their
+    /// replicas inside its own process.
+    pub fn is_store(&self) -> bool {
+        self.hunt.simulation
+    }
+
+    /// The value of `--snapshot-entries` in a run that names none.
+    pub fn default_snapshot_entries(&self) -> u64 {
+        if self.is_store() { crate::setup::processes::SMALL_LOG } else { crate::SNAPSHOT_ENTRIES }
+    }
+
     /// The reason why the system does not run in a simulation.
     pub fn simulated_refusal(&self) -> Option<&str> {
         let external = self.external.as_ref().map(|_| "its nodes run outside the simulation");

@@ -145,6 +145,7 @@ impl Adapter {
             read_mode: ReadMode::Linearizable,
             shards: 1,
             snapshot_entries: crate::SNAPSHOT_ENTRIES,
+            sessions: None,
             setup: None,
             bug: None,
             workload: self.offered_workloads().first().map_or("register", |workload| workload.name),

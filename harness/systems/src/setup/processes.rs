@@ -24,6 +24,22 @@ parameters! {
     #[per_node] SNAPSHOT_ENTRIES, "snapshot-entries", "entries between snapshots; 0: as --snapshot-entries", [0], [100, 1_000];
 }
 
+/// The default of `--snapshot-entries` for the store. A default run takes about 25 snapshots, and the
+/// nodes that its long partition cuts off need one to catch up.
+pub const SMALL_LOG: u64 = 300;
+/// The store's client sends the first keep-alive of a session at this age. Before that, the store may expire
+/// the session for any new one.
+pub(crate) const FIRST_KEEP_ALIVE: Duration = Duration::from_secs(5);
+/// Room for the sessions without a keep-alive, such as those of spare clients.
+const SHORT_SESSIONS: u64 = 50;
+
+/// A limit on sessions at which the store has to expire abandoned sessions, but refuses no client: it has room
+/// for all sessions that the `clients` can keep alive during `time`. `None` if the store's own limit is lower.
+pub fn session_limit(clients: usize, time: Duration) -> Option<u64> {
+    let kept = clients as u64 * (1 + time.as_secs() / FIRST_KEEP_ALIVE.as_secs());
+    Some(kept + SHORT_SESSIONS).filter(|limit| *limit < SESSIONS.plain[0])
+}
+
 /// The store keeps the session of a client that has gone for a minute, which it counts in steps of
 /// ten seconds.
 const SESSION_EXPIRY: Duration = Duration::from_secs(70);

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use proto::client::{Client as KvClient, ClientError, ClientOptions, Travel};
@@ -14,6 +14,7 @@ use workloads::workload::Interface;
 
 use super::operations::{self, Connection, Memory};
 use crate::outcome::{Change, Failure, answered, is_read};
+use crate::setup::processes::FIRST_KEEP_ALIVE;
 use crate::{BoxFuture, Client, Completion, ReadMode};
 
 /// Time limit of one attempt. An operation may make several within its own limit.
@@ -25,7 +26,8 @@ pub(crate) struct StoreClient {
     interface: Interface,
     read_mode: ReadMode,
     uses_sessions: bool,
-    has_session: bool,
+    /// The time at which the current session was opened.
+    session: Option<Instant>,
     memory: Memory,
     attempt_timeout: Duration,
     /// None if it has a connection of its own.
@@ -44,7 +46,7 @@ impl StoreClient {
             interface,
             read_mode,
             uses_sessions: true,
-            has_session: false,
+            session: None,
             memory: Memory::default(),
             attempt_timeout: ATTEMPT_TIMEOUT,
             shared: None,
@@ -67,7 +69,7 @@ impl StoreClient {
         let stale = self.kv.as_ref().is_some_and(|(current, _)| *current != timeout);
         if stale {
             self.kv = None;
-            self.has_session = false;
+            self.session = None;
         }
         let travel = if self.uses_sessions { Travel::Pipelined } else { Travel::Unary };
         let (_, kv) = self.kv.get_or_insert_with(|| {
@@ -99,9 +101,13 @@ impl StoreClient {
         timeout: Duration,
         change: Change,
     ) -> Result<Completion, Failure> {
-        if self.uses_sessions && !self.has_session && !is_read(invocation) {
+        // The hundreds of spare clients keep no session alive, or they would use up the store's limit.
+        let is_spare = self.shared.is_some();
+        self.session.take_if(|opened| is_spare && opened.elapsed() + timeout >= FIRST_KEEP_ALIVE);
+        if self.uses_sessions && self.session.is_none() && !is_read(invocation) {
+            let opened = Instant::now();
             self.connection(timeout).kv.open_session().await?;
-            self.has_session = true;
+            self.session = Some(opened);
         }
         change.requested();
         let interface = self.interface;
@@ -118,7 +124,7 @@ impl Client for StoreClient {
         timeout: Duration,
     ) -> BoxFuture<'a, Completion> {
         Box::pin(async move {
-            let spare_began = self.shared.is_some().then(std::time::Instant::now);
+            let spare_began = self.shared.is_some().then(Instant::now);
             // An operation with several requests has the same limit as one with a single request.
             let completion =
                 answered(invocation, timeout, |change| self.apply(invocation, timeout, change))
@@ -129,11 +135,11 @@ impl Client for StoreClient {
                 // A node whose answers outlast an attempt still serves, so this spare stops retrying early.
                 self.attempt_timeout = timeout;
                 self.kv = None;
-                self.has_session = false;
+                self.session = None;
             }
             if completion.kind == EventKind::Info {
                 // The next write needs a new session, so that it is not taken for a retry of this one.
-                self.has_session = false;
+                self.session = None;
             }
             completion
         })

@@ -78,13 +78,13 @@ impl Nodes for Store {
         PROTOCOL.name
     }
 
-    /// `ids`: the id of each node, as the starting node must know it.
+    /// `ids`: the id of each node, as the starting node must know it. `sessions`: their limit, if any.
     fn variables(&self, context: &NodeContext) -> serde_json::Value {
         let ids = self.operators.ids.as_ref();
         let id = |node: NodeId| ids.map_or(node.0.into(), |ids| ids.known_to(context.node, node));
         let nodes = context.peers.keys().chain([&context.node]);
         let ids: BTreeMap<String, u64> = nodes.map(|&node| (node.to_string(), id(node))).collect();
-        json!({ "ids": ids })
+        json!({ "ids": ids, "sessions": self.options.sessions })
     }
 
     fn status(&self, address: SocketAddr, patience: Duration) -> BoxFuture<'_, Option<NodeStatus>> {

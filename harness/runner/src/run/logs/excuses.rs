@@ -50,6 +50,7 @@ pub(super) fn is_failure(entry: &Entry, expected: &Expected, rules: &LogRules) -
     let offset = &entry.first.offset;
     let is_alarming = match entry.alarm {
         _ if entry.is_flagged => true,
+        None if is_unprovoked_repair(entry, expected, rules) => true,
         None => {
             entry.level == Some(LogLevel::Error)
                 && !expected.is_after_disk_fault(*offset)
@@ -65,6 +66,14 @@ pub(super) fn is_failure(entry: &Entry, expected: &Expected, rules: &LogRules) -
         Some(_) => true,
     };
     is_alarming && !is_expected(entry, rules)
+}
+
+/// A node that repairs itself without a disk fault has damaged its own data.
+fn is_unprovoked_repair(entry: &Entry, expected: &Expected, rules: &LogRules) -> bool {
+    let offset = entry.first.offset;
+    rules.is_repair(entry.first.text.trim_end())
+        && expected.first_damage.is_none_or(|first| offset < first)
+        && !expected.is_after_disk_fault(offset)
 }
 
 /// Whether a node gives up on its failed disk with `entry`, and so may abort.

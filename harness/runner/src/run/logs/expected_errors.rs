@@ -18,6 +18,10 @@ pub(in crate::run) struct Expected {
     pub(in crate::run) gave_up: Vec<Range<u64>>,
     /// Errors are expected outside of this part; none if the system must never log one.
     pub(in crate::run) errors_outside: Option<Range<u64>>,
+    /// The offset at which the first fault began that may damage the data of any node. Damage travels, for
+    /// example in a snapshot, and may be noticed long after its fault.
+    #[serde(default)]
+    pub(in crate::run) first_damage: Option<u64>,
     /// The offsets at which the node's processes began to log, in ascending order.
     pub(in crate::run) process_starts: Vec<u64>,
 }
@@ -43,6 +47,8 @@ pub(in crate::run) struct ExpectedErrors {
     starts: Vec<u64>,
     /// See [`Expected::gave_up`].
     pub(in crate::run) gave_up: Vec<Range<u64>>,
+    /// See [`Expected::first_damage`].
+    pub(in crate::run) first_damage: Option<u64>,
     /// The part before the first fault, for a system that may log errors under faults.
     pub(in crate::run) quiet: Option<Range<u64>>,
 }
@@ -76,6 +82,7 @@ impl ExpectedErrors {
             disk_errors: self.disk_errors.clone(),
             gave_up: self.gave_up.clone(),
             errors_outside: self.quiet.clone(),
+            first_damage: self.first_damage,
             process_starts: self.starts.clone(),
         }
     }

@@ -132,6 +132,7 @@ impl ResolvedRun {
         if spec.adapter.as_deref().is_some_and(Path::exists) {
             spec.adapter.clone_from(&subject.adapter);
         }
+        spec.snapshot_entries.take_if(|it| *it == adapter_file.default_snapshot_entries());
         if adapter_file.has_own_load() && spec.workload == RunSpec::default().workload {
             spec.workload = adapter_file.offered_workloads()[0].name.to_owned();
         }
@@ -235,6 +236,11 @@ impl ResolvedRun {
     /// The adapter file of the system, whether it is built in or a file.
     pub fn adapter_file(&self) -> Arc<Adapter> {
         self.adapter.clone().or_else(|| systems::adapter_file(self.system.name)).unwrap_or_default()
+    }
+
+    /// Number of log entries between two snapshots of a node.
+    pub fn snapshot_entries(&self) -> u64 {
+        self.spec.snapshot_entries.unwrap_or(self.adapter_file().default_snapshot_entries())
     }
 
     /// The effects of the operations of each workload, with those of its required functions spelt out.

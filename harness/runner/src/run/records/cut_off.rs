@@ -127,6 +127,10 @@ fn crashes_in_log(
     let offsets = Vec::from_iter(log_lines::all(&log).map(|line| line.offset));
     let arrival = node_log::arrival_times(folder, node);
     let mut expected = Expected { errors_outside: Some(0..0), ..Expected::default() };
+    let damages =
+        |it: &FaultRecord| FaultClass::of(&it.kind).is_some_and(FaultClass::may_damage_files);
+    // The times of lines are too rough to tell whether a repair came just before such a fault.
+    expected.first_damage = faults.iter().any(damages).then_some(0);
     let own = faults.iter().filter(|fault| fault.targets.contains(&node));
     for (class, began) in own.filter_map(|it| FaultClass::of(&it.kind).zip(it.installed_time)) {
         let lines = offsets.partition_point(|it| arrival(*it).is_some_and(|it| it <= began));

@@ -223,6 +223,15 @@ fn repeated_failures_and_errors_displace_no_crash() {
 }
 
 #[test]
+fn a_repair_is_a_failure_unless_a_disk_fault_came_first() {
+    let count = |first_damage| {
+        let log = "1 INFO serving\n2 WARN rebuilt a damaged index\n";
+        found_with(log, &Expected { first_damage, ..under_faults() }, "repairs = ['damaged']").len()
+    };
+    assert_eq!([None, Some(16), Some(15)].map(count), [1, 1, 0]);
+}
+
+#[test]
 fn an_error_in_any_format_is_a_failure_before_the_first_fault() {
     let quiet = Expected { errors_outside: Some(0..1), ..Expected::default() };
     for (line, count) in [

@@ -48,8 +48,15 @@ impl NodeControl for ClusterControl {
         self.cluster.has_finished(node)
     }
 
-    fn note_fault(&self) {
+    fn note_fault(&self, class: Option<nemesis::FaultClass>) {
         self.cluster.note_fault();
+        if class.is_some_and(nemesis::FaultClass::may_damage_files) {
+            for &node in self.cluster.nodes() {
+                let offset = self.cluster.log_length(node);
+                self.cluster
+                    .with_expected_errors(node, |it| _ = it.first_damage.get_or_insert(offset));
+            }
+        }
     }
 
     fn stop_timeout(&self, node: NodeId) -> Option<Duration> {
