@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 
 use server::types::GroupId;
 use workloads::checker::Counterexample;
-use workloads::history::{Event, Operation, Outcome, Process, Value, operations};
+use workloads::history::{Event, EventKind, Operation, Outcome, Process, Value, operations};
 
 use super::report::Violation;
 
@@ -15,6 +15,8 @@ const FIRST_LINES: usize = 16;
 const LAST_LINES: usize = 20;
 /// Number of votes and log operations that are shown of a node that has crashed.
 const LAST_STEPS: usize = 6;
+/// The words before a log index in a violation. The id of a lease or a session is a log index too.
+const INDEX_WORDS: &[&str] = &["entry", "index", "applied", "revision", "lease", "session"];
 
 /// An event in words.
 #[derive(Debug, Clone)]
@@ -49,9 +51,9 @@ pub(super) fn tell(
 ) -> Vec<String> {
     let text = violation.to_string();
     let mut focus = Focus {
-        node: number_after(&["node", "nodes"], &text),
-        term: number_after(&["term"], &text),
-        index: number_after(&["entry", "index", "applied", "revision", "lease", "session"], &text),
+        node: numbers_after(&["node", "nodes"], &text).first().copied(),
+        term: numbers_after(&["term"], &text).into_iter().max(),
+        index: numbers_after(INDEX_WORDS, &text).first().copied(),
         group: None,
     };
     let mut lines = Vec::new();
@@ -71,7 +73,8 @@ pub(super) fn tell(
 
     // The leader and the last change of the node say in which state the story begins.
     let before = &notes[..notes.partition_point(|note| note.time < start)];
-    let is_leader = |note: &Note| matches!(note.topic, Topic::Leader(group, _) if focus.group.is_none_or(|it| it == group));
+    let is_in_focus = |group| focus.group.is_none_or(|it| it == group);
+    let is_leader = |it: &Note| matches!(it.topic, Topic::Leader(group, _) if is_in_focus(group));
     let mut added = Vec::from_iter(before.iter().rposition(is_leader));
     added.extend(before.iter().rposition(|it| it.topic == Topic::Cluster && focus.is_of_node(it)));
     if matches!(violation, Violation::Crash { .. }) {
@@ -89,7 +92,17 @@ pub(super) fn tell(
     let shown = notes.iter().enumerate().filter(is_shown).filter(|(_, note)| note.time > 0);
     lines.extend(shown.map(|(_, note)| (note.time, note.text.clone())));
     lines.sort_by_key(|(time, _)| *time);
-    lines.dedup();
+    // One line stands for all nodes that do the same at the same time.
+    lines.dedup_by(|(time, text), (earlier, kept)| {
+        match (text.split_once(' '), kept.split_once(' ')) {
+            _ if time != earlier || text == kept => time == earlier,
+            (Some((node, event)), Some((nodes, same))) if event == same => {
+                *kept = format!("{nodes}+{node} {event}");
+                true
+            }
+            _ => false,
+        }
+    });
     let line = |(time, text): (u64, String)| format!("{:>8.4} s  {text}", time as f64 / 1e6);
     let mut lines = Vec::from_iter(lines.into_iter().map(line));
     if lines.len() > FIRST_LINES + LAST_LINES + 1 {
@@ -130,10 +143,13 @@ impl Focus {
     }
 }
 
-/// The first number in `text` that follows one of `words`, such as 7 in `term 7`.
-fn number_after(words: &[&str], text: &str) -> Option<u64> {
+/// The numbers in `text` that follow one of `words`, such as 7 in `term 7`.
+fn numbers_after(words: &[&str], text: &str) -> Vec<u64> {
     let all = Vec::from_iter(text.split([' ', ',', ':', ';']));
-    all.windows(2).filter(|pair| words.contains(&pair[0])).find_map(|pair| pair[1].parse().ok())
+    all.windows(2)
+        .filter(|pair| words.contains(&pair[0]))
+        .flat_map(|pair| pair[1].parse())
+        .collect()
 }
 
 /// The invocations and completions of the counterexample, and of the writes that explain it: those
@@ -199,7 +215,11 @@ impl std::fmt::Display for DisplayEvent<'_> {
         if let Process::Client(process) = process {
             write!(out, "p{process} ")?;
         }
-        write!(out, "{kind:?} {f} {value}, key {key}, at {node}")?;
+        write!(out, "{kind:?} {f}")?;
+        if *value != Value::Null || *kind == EventKind::Ok {
+            write!(out, " {value}")?;
+        }
+        write!(out, ", key {key}, at {node}")?;
         error.iter().try_for_each(|error| write!(out, ": {error}"))
     }
 }

@@ -503,3 +503,21 @@ fn first_configuration(group: &ShardGroup) -> Configuration {
 pub(super) fn address(node: u64) -> String {
     format!("n{node}:1")
 }
+
+#[cfg(test)]
+mod tests {
+    use std::panic::{AssertUnwindSafe, catch_unwind};
+
+    use super::*;
+
+    #[test]
+    fn a_panic_is_a_violation_with_its_location_unless_the_simulation_has_caused_it() {
+        let mut world = World::new(SimulationOptions::standard(0));
+        let own = || world.catch_panic(0, |_| panic!("a defect of the simulation"));
+        assert!(catch_unwind(AssertUnwindSafe(own)).is_err());
+        world.catch_panic(0, |_| Duration::MAX + Duration::MAX);
+        let violation = world.violation.unwrap();
+        assert!(violation.to_string().contains("time.rs:"), "{violation}");
+        assert_eq!(violation.kind(), "crash: node # overflow when adding durations");
+    }
+}

@@ -171,7 +171,7 @@ impl Item {
         reasons.extend(
             finding
                 .further_plans()
-                .map(|it| format!("also {}: {}", it.primary().summary, it.run.portable_command)),
+                .map(|it| format!("also {}: {}", it.primary().summary, it.run.local_command())),
         );
         reasons.extend(finding.describe_suspicion());
         // The title, the detail and the command must all come from the same run.
