@@ -20,7 +20,7 @@ use crate::open::{open, open_directory};
 use crate::resharding::{Resharding, ReshardingConfig, ShardMapCache};
 use crate::space::SpaceLimits;
 use crate::transport::{
-    Directory, Introduction, PeerLinks, PeerService, PeerServiceConfig, PeersConfig, TransferCounts,
+    Directory, Introduction, PeerLinks, PeerService, PeerServiceConfig, PeersConfig,
 };
 
 /// Time that running requests get to end when the server stops.
@@ -98,7 +98,6 @@ impl Server {
         let directory = first_directory(&config, &advertised);
         let metrics = Arc::clone(&access.metrics);
 
-        let transfers = Arc::new(TransferCounts::default());
         let opening = config.clone();
         // With other first members, the bootstrap waits for them instead.
         let listens =
@@ -126,7 +125,7 @@ impl Server {
             credentials: access.credentials.clone(),
             metrics: Arc::clone(&metrics),
         };
-        let (peers, connections) = PeerLinks::start(peers, Arc::clone(&transfers))?;
+        let (peers, connections) = PeerLinks::start(peers)?;
         let (opening, measured) = (config.clone(), Arc::clone(&metrics));
         let founders = Arc::clone(&introduction.founders);
         let node_layers = Arc::clone(&layers);
@@ -193,7 +192,7 @@ impl Server {
                 api: api.clone(),
                 peers: PeerService::new(peers, node.handle(), peers_stop)
                     .with_layers(layers)
-                    .with_snapshots(Arc::new(node.handle()), transfers),
+                    .with_snapshots(Arc::new(node.handle())),
                 groups,
                 readiness: readiness.clone(),
                 directory,

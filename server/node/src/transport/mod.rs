@@ -51,7 +51,6 @@ mod snapshot_sender;
 mod snapshot_tests;
 mod stored_addresses;
 mod transfer;
-mod transfer_counts;
 
 pub use credentials::PeerCredentials;
 pub use directory::{Advertised, Directory};
@@ -61,7 +60,6 @@ pub use peer_service::PeerService;
 pub use snapshot_receiver::SnapshotInbox;
 pub use snapshot_sender::{PeerEndpoints, SnapshotSender};
 pub use transfer::{Transfer, TransferError, TransferOptions};
-pub use transfer_counts::TransferCounts;
 
 /// Version of the peers' protocol.
 pub const PEER_FORMAT: u32 = 2;

@@ -19,7 +19,6 @@ use super::peer_link::{self, LinkConfig, LinkQueue};
 use super::snapshot_sender::{PeerEndpoints, SnapshotSender};
 use super::stored_addresses::StoredAddresses;
 use super::transfer::{Transfer, TransferOptions};
-use super::transfer_counts::TransferCounts;
 use crate::driver::{OutgoingSnapshot, PeerSender, SnapshotCallback};
 use crate::metrics::Metrics;
 
@@ -107,10 +106,7 @@ struct Peer {
 
 impl PeerLinks {
     /// Starts a task for each peer, on the current tokio runtime.
-    pub fn start(
-        config: PeersConfig,
-        counts: Arc<TransferCounts>,
-    ) -> Result<(PeerLinks, PeerConnections), TransportError> {
+    pub fn start(config: PeersConfig) -> Result<(PeerLinks, PeerConnections), TransportError> {
         let configured = watch::Sender::new(BTreeMap::new());
         let (suggest, suggestions) = mpsc::channel(SUGGESTIONS_MAX);
         let connections = PeerConnections {
@@ -124,7 +120,7 @@ impl PeerLinks {
         let endpoints = Arc::new(connections.clone());
         let options = TransferOptions::STANDARD;
         let mut links = PeerLinks {
-            snapshots: SnapshotSender::new(config.introduction.clone(), endpoints, options, counts),
+            snapshots: SnapshotSender::new(config.introduction.clone(), endpoints, options),
             connections: connections.clone(),
             queues: BTreeMap::new(),
             configured,

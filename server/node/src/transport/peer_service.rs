@@ -15,7 +15,6 @@ use super::handshake::{HandshakeVerifier, PeerServiceConfig};
 use super::meet_header::MeetHeader;
 use super::message::read_message;
 use super::snapshot_receiver::{SnapshotAnswers, SnapshotInbox, SnapshotReceiver};
-use super::transfer_counts::TransferCounts;
 use crate::driver::NodeHandle;
 use crate::layers::{Layers, NoLayers};
 use crate::security::ConnectionHandle;
@@ -50,13 +49,9 @@ impl PeerService {
     }
 
     /// Accepts snapshots too, for the groups in `inbox`.
-    pub(crate) fn with_snapshots(
-        mut self,
-        inbox: Arc<dyn SnapshotInbox>,
-        counts: Arc<TransferCounts>,
-    ) -> PeerService {
+    pub(crate) fn with_snapshots(mut self, inbox: Arc<dyn SnapshotInbox>) -> PeerService {
         let (node, verifier) = (self.verifier.introduction().node, Arc::clone(&self.verifier));
-        let receiver = SnapshotReceiver::new(node, verifier, inbox, self.stopping.clone(), counts);
+        let receiver = SnapshotReceiver::new(node, verifier, inbox, self.stopping.clone());
         self.snapshots = Some(Arc::new(receiver));
         self
     }

@@ -16,7 +16,6 @@ use tonic::{Status, Streaming};
 use super::handshake::HandshakeVerifier;
 use super::meet_header::MeetHeader;
 use super::snapshot_offer::{CHUNK_BYTES_MAX, read_offer, to_wire};
-use super::transfer_counts::TransferCounts;
 use crate::driver::NodeHandle;
 use crate::security::ConnectionHandle;
 
@@ -70,7 +69,6 @@ pub(super) struct SnapshotReceiver {
     incoming: Semaphore,
     /// Time limit for the next frame of a sender.
     pub(super) frame_timeout: Duration,
-    counts: Arc<TransferCounts>,
 }
 
 impl SnapshotReceiver {
@@ -79,11 +77,10 @@ impl SnapshotReceiver {
         verifier: Arc<HandshakeVerifier>,
         inbox: Arc<dyn SnapshotInbox>,
         stopping: watch::Receiver<bool>,
-        counts: Arc<TransferCounts>,
     ) -> SnapshotReceiver {
         let incoming = Semaphore::new(INCOMING_MAX);
         let frame_timeout = FRAME_TIMEOUT;
-        SnapshotReceiver { node, verifier, inbox, stopping, incoming, frame_timeout, counts }
+        SnapshotReceiver { node, verifier, inbox, stopping, incoming, frame_timeout }
     }
 
     /// Receives one snapshot in the background.
@@ -103,7 +100,6 @@ impl SnapshotReceiver {
                 }
                 end = self.receive(frames, header, connection, &answers) => end,
             };
-            self.counts.count_receive_end(&end);
             let last = end.map(|()| answer(snapshot_answer::Answer::Received(SnapshotReceived {})));
             // An error means that the sender is gone and needs no answer.
             let _ = answers.try_send(last);
@@ -193,7 +189,6 @@ impl SnapshotReceiver {
         if crc32c::crc32c(&data) != chunk.checksum {
             return Err(Status::data_loss(format!("the checksum of the chunk at {at} is wrong")));
         }
-        self.counts.count_received_bytes(data.len());
         let written = blocking(move || sink.write(at, &data).map(|()| sink)).await?;
         written.map_err(|error| self.refusal(from, &error))
     }

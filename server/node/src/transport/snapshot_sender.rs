@@ -20,7 +20,6 @@ use super::credentials::PeerCredentials;
 use super::handshake::Introduction;
 use super::snapshot_offer::{CHUNK_BYTES_MAX, from_wire, offer};
 use super::transfer::{Transfer, TransferError, TransferOptions};
-use super::transfer_counts::TransferCounts;
 
 /// Maximum number of frames queued for the network: first the handshake and the offer, later chunks.
 const FRAMES_MAX: usize = 2;
@@ -50,7 +49,6 @@ struct Shared {
     turns: Semaphore,
     /// The running transfers, by receiver and group.
     under_way: Mutex<BTreeSet<(NodeId, GroupId)>>,
-    counts: Arc<TransferCounts>,
 }
 
 impl SnapshotSender {
@@ -59,7 +57,6 @@ impl SnapshotSender {
         introduction: Introduction,
         endpoints: Arc<dyn PeerEndpoints>,
         options: TransferOptions,
-        counts: Arc<TransferCounts>,
     ) -> SnapshotSender {
         let shared = Arc::new(Shared {
             introduction,
@@ -67,7 +64,6 @@ impl SnapshotSender {
             options,
             turns: Semaphore::new(options.transfers_max),
             under_way: Mutex::default(),
-            counts,
         });
         SnapshotSender { shared, runtime: Handle::current(), alive: watch::Sender::new(()) }
     }
@@ -87,7 +83,6 @@ impl SnapshotSender {
                 _ = alive.changed() => Err(TransferError::Stopping),
                 end = shared.transfer(&transfer) => end,
             };
-            shared.counts.count_send_end(&end);
             let (to, group) = (transfer.to.0, transfer.group.0);
             let index = transfer.source.position().index.0;
             match &end {
@@ -204,7 +199,6 @@ impl Shared {
                     }
                 },
             }
-            self.counts.count_sent_bytes(sent);
             pace.bytes += sent as u64;
             at = next;
         }

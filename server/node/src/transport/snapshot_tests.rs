@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use proto::raft::peer_client::PeerClient;
@@ -15,8 +15,9 @@ use server_core::command::Versioned;
 use server_core::log_store::LogPosition;
 use server_core::membership::Configuration;
 use server_core::snapshot::{
-    DirectoryOptions, GroupDirectory, MemorySnapshot, MemoryStaging, ReceivedSnapshot,
-    SnapshotLimits, SnapshotMeta, SnapshotSource, SnapshotStaging,
+    DirectoryOptions, FilePosition, GroupDirectory, MemorySnapshot, MemoryStaging,
+    ReceivedSnapshot, SnapshotError, SnapshotLimits, SnapshotMeta, SnapshotSink, SnapshotSource,
+    SnapshotStaging,
 };
 use server_core::types::{GroupId, LogIndex, NodeId, Term};
 use tokio::io::AsyncReadExt;
@@ -71,8 +72,33 @@ impl SnapshotInbox for TestInbox {
     }
 }
 
-/// The part of a peer that takes snapshots.
-struct ReceiverOnly(Arc<SnapshotReceiver>);
+/// A staging area, or one of its sinks, that counts the bytes which it gets.
+#[derive(Debug)]
+struct Counting<T>(T, Arc<AtomicU64>);
+
+impl SnapshotStaging for Counting<Arc<dyn SnapshotStaging>> {
+    fn begin(&self, meta: SnapshotMeta) -> Result<Box<dyn SnapshotSink>, SnapshotError> {
+        Ok(Box::new(Counting(self.0.begin(meta)?, Arc::clone(&self.1))))
+    }
+}
+
+impl SnapshotSink for Counting<Box<dyn SnapshotSink>> {
+    fn position(&self) -> FilePosition {
+        self.0.position()
+    }
+
+    fn write(&mut self, at: FilePosition, data: &[u8]) -> Result<(), SnapshotError> {
+        self.1.fetch_add(data.len() as u64, Ordering::Relaxed);
+        self.0.write(at, data)
+    }
+
+    fn finish(self: Box<Self>) -> Result<ReceivedSnapshot, SnapshotError> {
+        self.0.finish()
+    }
+}
+
+/// The part of a peer that takes snapshots. It counts the attempts.
+struct ReceiverOnly(Arc<SnapshotReceiver>, Arc<AtomicU64>);
 
 #[tonic::async_trait]
 impl Peer for ReceiverOnly {
@@ -93,6 +119,7 @@ impl Peer for ReceiverOnly {
         &self,
         request: Request<Streaming<SnapshotFrame>>,
     ) -> Result<Response<SnapshotAnswers>, Status> {
+        self.1.fetch_add(1, Ordering::Relaxed);
         Ok(Response::new(Arc::clone(&self.0).start(
             request.into_inner(),
             MeetHeader::default(),
@@ -105,8 +132,8 @@ impl Peer for ReceiverOnly {
 struct World {
     address: String,
     inbox: mpsc::UnboundedReceiver<Delivered>,
-    counts: Arc<TransferCounts>,
-    sent: Arc<TransferCounts>,
+    attempts: Arc<AtomicU64>,
+    bytes: Arc<AtomicU64>,
     _stopping: watch::Sender<bool>,
 }
 
@@ -121,6 +148,8 @@ impl World {
         frame_timeout: Duration,
     ) -> World {
         let (delivered, inbox) = mpsc::unbounded_channel();
+        let (attempts, bytes) = (Arc::default(), Arc::default());
+        let staging = Arc::new(Counting(staging, Arc::clone(&bytes)));
         let inbox_end = Arc::new(TestInbox { staging, busy: busy.into(), delivered });
         let known = [SENDER, RECEIVER].map(|node| (node, "127.0.0.1:1".to_owned()));
         let peers = PeersConfig {
@@ -129,7 +158,7 @@ impl World {
             credentials: PeerCredentials::default(),
             metrics: Arc::default(),
         };
-        let (_links, peers) = PeerLinks::start(peers, Arc::default()).unwrap();
+        let (_links, peers) = PeerLinks::start(peers).unwrap();
         let verifier = Arc::new(HandshakeVerifier::new(PeerServiceConfig {
             introduction: introduction(RECEIVER, "test"),
             peers,
@@ -138,16 +167,18 @@ impl World {
             refusals: Arc::default(),
         }));
         let (stopping, stops) = watch::channel(false);
-        let counts = Arc::<TransferCounts>::default();
-        let mut receiver =
-            SnapshotReceiver::new(RECEIVER, verifier, inbox_end, stops, Arc::clone(&counts));
+        let mut receiver = SnapshotReceiver::new(RECEIVER, verifier, inbox_end, stops);
         receiver.frame_timeout = frame_timeout;
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
-        let service = PeerServer::new(ReceiverOnly(Arc::new(receiver)));
+        let service = PeerServer::new(ReceiverOnly(Arc::new(receiver), Arc::clone(&attempts)));
         let router = tonic::transport::Server::builder().add_service(service);
         tokio::spawn(router.serve_with_incoming(TcpListenerStream::new(listener)));
-        World { address, inbox, counts, sent: Arc::default(), _stopping: stopping }
+        World { address, inbox, attempts, bytes, _stopping: stopping }
+    }
+
+    fn attempts_and_bytes(&self) -> (u64, u64) {
+        (self.attempts.load(Ordering::Relaxed), self.bytes.load(Ordering::Relaxed))
     }
 
     fn sender(&self, cluster: &str, options: TransferOptions) -> SnapshotSender {
@@ -157,8 +188,7 @@ impl World {
     fn sender_to(&self, to: &str, cluster: &str, options: TransferOptions) -> SnapshotSender {
         let endpoint = Endpoint::from_shared(format!("http://{to}")).unwrap();
         let endpoints = Arc::new(Addresses([(RECEIVER, endpoint)].into()));
-        let sent = Arc::clone(&self.sent);
-        SnapshotSender::new(introduction(SENDER, cluster), endpoints, options, sent)
+        SnapshotSender::new(introduction(SENDER, cluster), endpoints, options)
     }
 
     /// Speaks to it directly: sends these frames, and returns the first answers and the end.
@@ -268,8 +298,7 @@ async fn a_snapshot_arrives_with_its_message() {
     assert_eq!(received.decode::<Versioned>().unwrap(), state());
     let bytes = source.describe().unwrap().bytes();
     assert!(bytes > 80_000, "it takes many chunks");
-    assert_eq!((world.sent.sent(), world.sent.sent_bytes()), (1, bytes));
-    assert_eq!((world.counts.received(), world.counts.received_bytes()), (1, bytes));
+    assert_eq!(world.attempts_and_bytes(), (1, bytes));
 }
 
 /// Passes connections on; cuts each of the first ones when the client has sent so many bytes.
@@ -305,8 +334,9 @@ async fn an_interrupted_transfer_is_resumed() {
     let (_, _, received) = world.delivered().await;
     assert_eq!(received.decode::<Versioned>().unwrap(), state());
     let bytes = source.describe().unwrap().bytes();
-    assert_eq!(world.counts.received_bytes(), bytes, "no byte is received twice");
-    assert!(world.counts.receive_failures() >= 2, "it was cut twice");
+    let (attempts, received_bytes) = world.attempts_and_bytes();
+    assert_eq!(received_bytes, bytes, "no byte is received twice");
+    assert!(attempts >= 3, "it was cut twice");
 }
 
 #[tokio::test]
@@ -325,12 +355,11 @@ async fn a_snapshot_that_cannot_be_taken_now_is_offered_again_and_not_sent_again
     let mut world = World::with(to.staging(), 2, Duration::from_secs(10)).await;
     send(&world.sender("test", OPTIONS), &source).await.unwrap();
     let (_, _, received) = world.delivered().await;
-    assert_eq!(world.counts.received_bytes(), 5002);
-    assert_eq!((world.counts.received(), world.counts.receive_failures()), (1, 2));
+    assert_eq!(world.attempts_and_bytes(), (3, 5002));
     let mut to = to;
     to.install(received, |new| {
         assert_eq!(std::fs::read(new.join("0.sst")).unwrap(), vec![7; 5000]);
-        Ok::<(), server_core::snapshot::SnapshotError>(())
+        Ok::<(), SnapshotError>(())
     })
     .unwrap()
     .1
@@ -375,7 +404,7 @@ async fn a_corrupted_chunk_is_refused_and_sent_again() {
     let frames = vec![handshake("test"), offer_with(|_| {}), snapshot_frame::Frame::Chunk(bad)];
     let (resumes, end) = world.speak(frames).await;
     assert_eq!((resumes, end.unwrap().code()), (1, Code::DataLoss));
-    assert_eq!(world.counts.received_bytes(), 0);
+    assert_eq!(world.attempts_and_bytes(), (1, 0));
     send(&world.sender("test", OPTIONS), &source()).await.unwrap();
     assert_eq!(world.delivered().await.2.decode::<Versioned>().unwrap(), state());
 }
@@ -393,17 +422,13 @@ impl SnapshotSource for Liar {
         self.0.configuration()
     }
 
-    fn describe(&self) -> Result<Arc<SnapshotMeta>, server_core::snapshot::SnapshotError> {
+    fn describe(&self) -> Result<Arc<SnapshotMeta>, SnapshotError> {
         let mut meta = (*self.0.describe()?).clone();
         meta.files[0].crc32c ^= 1;
         Ok(Arc::new(meta))
     }
 
-    fn read(
-        &self,
-        at: server_core::snapshot::FilePosition,
-        length: usize,
-    ) -> Result<bytes::Bytes, server_core::snapshot::SnapshotError> {
+    fn read(&self, at: FilePosition, length: usize) -> Result<bytes::Bytes, SnapshotError> {
         self.0.read(at, length)
     }
 }
@@ -416,9 +441,8 @@ async fn a_file_with_a_wrong_checksum_is_never_delivered() {
     let end = send(&world.sender("test", options), &liar).await;
     assert_eq!(peer_code(&end), Some(Code::DataLoss), "{end:?}");
     assert!(world.inbox.try_recv().is_err());
-    assert_eq!((world.counts.received(), world.counts.receive_failures()), (0, 3));
     let bytes = liar.describe().unwrap().bytes();
-    assert_eq!(world.counts.received_bytes(), 3 * bytes, "nothing of it is kept");
+    assert_eq!(world.attempts_and_bytes(), (3, 3 * bytes), "nothing of it is kept");
 }
 
 #[tokio::test]
@@ -428,7 +452,7 @@ async fn another_cluster_is_refused_at_once() {
     assert_eq!(peer_code(&end), Some(Code::FailedPrecondition), "{end:?}");
     assert!(end.unwrap_err().to_string().contains("belongs to cluster \"other\""));
     assert!(world.inbox.try_recv().is_err());
-    assert_eq!((world.sent.send_failures(), world.counts.receive_failures()), (1, 1));
+    assert_eq!(world.attempts_and_bytes(), (1, 0));
 }
 
 #[tokio::test]
@@ -498,7 +522,6 @@ async fn one_snapshot_of_a_group_is_on_its_way_to_a_peer_and_ends_with_the_sende
     drop(sender);
     let end = tokio::time::timeout(DEADLINE, first).await.unwrap().unwrap();
     assert!(matches!(end, Err(TransferError::Stopping)), "{end:?}");
-    assert_eq!(world.sent.send_failures(), 2);
 }
 
 #[tokio::test]
@@ -530,5 +553,4 @@ async fn a_peer_that_is_not_there_is_tried_a_few_times() {
     let sender = world.sender_to(&nobody.to_string(), "test", OPTIONS);
     let end = send(&sender, &source()).await;
     assert!(matches!(end, Err(TransferError::Connect(_))), "{end:?}");
-    assert_eq!(world.sent.send_failures(), 1);
 }
