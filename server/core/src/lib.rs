@@ -21,4 +21,5 @@ pub mod shard;
 pub mod snapshot;
 pub mod state_machine;
 pub mod types;
+pub mod unsynced;
 pub mod watch;

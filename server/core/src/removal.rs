@@ -18,6 +18,8 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
+use crate::unsynced::{self, Part, sync};
+
 /// The name of the folder in `log/` and in `state/` that has the files which are set aside.
 pub const ASIDE: &str = "damaged";
 /// Maximum number of folders in one [`Aside`]. Further damage before the end of a repair stops the node.
@@ -37,6 +39,7 @@ pub enum RemovalReason {
 /// Removes a file, or a directory with its content, if it is there.
 pub fn remove(path: &Path, ground: RemovalReason) -> io::Result<()> {
     tracing::trace!(?ground, "remove {}", path.display());
+    unsynced::forget(path);
     match if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) } {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
         removed => removed,
@@ -61,7 +64,8 @@ pub(crate) fn rebuild_manifest(
 
 /// Puts a file that the caller has synced in the place of its earlier version, if there is one.
 pub fn replace(synced: &Path, path: &Path) -> io::Result<()> {
-    fs::rename(synced, path)
+    unsynced::assert_complete("files", synced);
+    move_file(synced, path)
 }
 
 /// Gives a file or a directory a name that is not in use.
@@ -69,7 +73,14 @@ pub fn rename(from: &Path, to: &Path) -> io::Result<()> {
     if to.symlink_metadata().is_ok() {
         return Err(ErrorKind::AlreadyExists.into());
     }
-    fs::rename(from, to)
+    move_file(from, to)
+}
+
+fn move_file(from: &Path, to: &Path) -> io::Result<()> {
+    fs::rename(from, to)?;
+    unsynced::forget(from);
+    unsynced::mark(to, Part::Name);
+    Ok(())
 }
 
 /// Copies a file to a name that is not in use. The copy is not synced.
@@ -80,6 +91,7 @@ pub fn copy(from: &Path, to: &Path) -> io::Result<()> {
 /// Creates a temporary file. A leftover one is removed rather than truncated: a power loss during its rename may have
 /// left it as a second name of the file in use.
 pub fn create_unfinished(path: &Path) -> io::Result<File> {
+    unsynced::mark(path, Part::Content);
     match File::create_new(path) {
         Err(error) if error.kind() == ErrorKind::AlreadyExists => {
             fs::remove_file(path).and_then(|()| File::create_new(path))
@@ -182,10 +194,6 @@ fn create_directory(path: &Path) -> io::Result<()> {
     create_directory(parent)?;
     fs::create_dir(path)?;
     sync(parent)
-}
-
-fn sync(path: &Path) -> io::Result<()> {
-    File::open(path)?.sync_all()
 }
 
 #[cfg(test)]

@@ -47,6 +47,7 @@ use server_core::bootstrap::{FoundersRecord, Keep};
 use server_core::removal;
 use server_core::shard::ShardMap;
 use server_core::types::NodeId;
+use server_core::unsynced;
 
 pub use server_core::data_dir_error::{CheckedFileError, DATA_FORMAT, DataDirError};
 
@@ -203,7 +204,7 @@ fn create_directory(path: &Path) -> Result<(), DataDirError> {
 }
 
 fn sync_directory(path: &Path) -> Result<(), DataDirError> {
-    File::open(path).and_then(|file| file.sync_all()).map_err(io("sync directory", path))
+    unsynced::sync(path).map_err(io("sync directory", path))
 }
 
 /// A locked file. Closing it is not enough to free it: a child that another thread is starting has a
@@ -278,9 +279,11 @@ fn write_file(directory: &Path, name: &str, content: &[u8]) -> Result<(), DataDi
     let path = directory.join(name);
     let mut file = removal::create_unfinished(&new).map_err(io("create", &new))?;
     file.write_all(content).map_err(io("write", &new))?;
-    file.sync_all().map_err(io("sync", &new))?;
+    unsynced::sync_open(&file, &new).map_err(io("sync", &new))?;
     removal::replace(&new, &path).map_err(io("create", &path))?;
-    sync_directory(directory)
+    sync_directory(directory)?;
+    unsynced::assert_durable("data directory", &path);
+    Ok(())
 }
 
 /// Like [`write_file`], unless the file has this content already.

@@ -37,6 +37,7 @@ pub fn run(args: ServeArgs) -> i32 {
 /// Like [`run`], with layers between the parts of the node.
 pub fn run_layered(args: ServeArgs, layers: Arc<dyn Layers>) -> i32 {
     start_logging();
+    abort_on_panic();
     let print_config = args.print_config;
     let (config, space) = match args.into_config_and_space() {
         Ok(both) => both,
@@ -97,6 +98,16 @@ async fn serve(
         tracing::warn!("closing the stores takes too long; the log will be replayed");
     }
     Ok(())
+}
+
+/// Makes a panic in any thread end the process. Tokio would only drop the task, and the node would
+/// go on without it.
+fn abort_on_panic() {
+    let report = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        report(panic);
+        std::process::abort();
+    }));
 }
 
 /// Logs to stderr as set in RUST_LOG, unless the program has set up logging already.

@@ -127,6 +127,7 @@ impl RaftEngine {
     fn send(&mut self, out: &mut EngineReady) {
         let mut outbox = std::mem::take(&mut self.outbox);
         for mut message in outbox.drain(..) {
+            message.entries.iter().for_each(|it| self.log().assert_no_placeholder(it, "sent"));
             self.qualify_request_for_snapshot(&mut message);
             self.report_fitness(&mut message);
             accept_conditional_votes(&mut message);
@@ -143,6 +144,7 @@ impl RaftEngine {
     /// Makes a committed entry part of the output. A change of the configuration takes effect here,
     /// and no other one can be proposed before the state machine has applied it.
     fn hand_out(&mut self, entry: Entry) -> CommittedEntry {
+        self.log().assert_no_placeholder(&entry, "applied");
         let (index, term) = (LogIndex(entry.index), Term(entry.term));
         let change = match entry.get_entry_type() {
             EntryType::EntryNormal => {

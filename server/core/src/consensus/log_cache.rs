@@ -33,6 +33,8 @@ use crate::types::{LogIndex, NodeId, Term};
 
 /// Approximate size of an entry in addition to its data.
 const ENTRY_BYTES: u64 = 96;
+/// Maximum stored size of an entry that has only an index and a term.
+const EMPTY_ENTRY_BYTES_MAX: u64 = 32;
 /// Maximum number of concurrent log store reads, and of pages cached from them. A follower without a slot is served
 /// after the next heartbeat.
 const READS_MAX: usize = 4;
@@ -149,6 +151,19 @@ impl LogCache {
         self.outline.term(entry.index) == Some(Term(entry.term))
     }
 
+    /// Asserts that an entry without content had none when it came into the log.
+    #[track_caller]
+    pub(super) fn assert_no_placeholder(&self, entry: &Entry, action: &str) {
+        let Entry { index, term, .. } = *entry;
+        if entry.data.is_empty() && *entry == (Entry { index, term, ..Entry::default() }) {
+            let bytes = self.bytes_between(index.saturating_sub(1), index);
+            assert!(
+                bytes <= ENTRY_BYTES + EMPTY_ENTRY_BYTES_MAX || !self.has_entry(entry),
+                "log cache: a placeholder is {action} for entry {index} of {bytes} bytes"
+            );
+        }
+    }
+
     /// The last compacted entry.
     pub fn base(&self) -> LogPosition {
         self.outline.base()
@@ -195,6 +210,7 @@ impl LogCache {
             "entry {} cannot follow {base}..={last}",
             first.index
         );
+        entries.iter().for_each(|entry| self.assert_no_placeholder(entry, "written"));
         if first.index <= self.left_out() {
             self.pages.clear();
             self.changes.split_off(&first.index);
@@ -384,7 +400,11 @@ impl raft::Storage for LogCache {
             size = size.saturating_add(u64::from(entry.compute_size()));
             entry.index < high && (first || size <= max_size)
         });
-        Ok(fit.cloned().collect())
+        let entries: Vec<Entry> = fit.cloned().collect();
+        if let Some(last @ Entry { index, term, .. }) = entries.last() {
+            assert!(self.has_entry(last), "log cache: entry {index} of term {term} was replaced");
+        }
+        Ok(entries)
     }
 
     fn term(&self, index: u64) -> raft::Result<u64> {

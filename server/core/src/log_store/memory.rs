@@ -6,7 +6,7 @@ use raft::eraftpb;
 
 use crate::types::{GroupId, LogIndex};
 
-use super::{Extent, LogBatch, LogStore, LogStoreError, RecoveredLog};
+use super::{Extent, LogBatch, LogStore, LogStoreError, RecoveredLog, StoredLog};
 
 /// A log in memory, which is lost when the process exits.
 #[derive(Debug, Default, Clone)]
@@ -68,6 +68,12 @@ impl LogStore for MemoryLogStore {
             apply(self.groups.entry(batch.group).or_default(), batch);
         }
         Ok(())
+    }
+
+    fn stored(&self, group: GroupId) -> Option<StoredLog> {
+        let log = self.groups.get(&group)?;
+        let vote = (log.hard_state.term, log.hard_state.vote);
+        Some(StoredLog { base: log.base, last: log.last_position(), vote, ..StoredLog::default() })
     }
 
     fn remove(&mut self, group: GroupId) -> Result<(), LogStoreError> {

@@ -115,6 +115,12 @@ pub trait LogStore: Send {
     /// Writes all batches in order, atomically; durable on return if `sync`.
     fn write(&mut self, batches: &[LogBatch], sync: bool) -> Result<(), LogStoreError>;
 
+    /// What the store has of a group, by its own records. The driver asserts its promises against
+    /// this. A layer that breaks them on purpose returns `None`, which turns those assertions off.
+    fn stored(&self, _group: GroupId) -> Option<StoredLog> {
+        None
+    }
+
     /// Removes a group with its configuration, durably.
     fn remove(&mut self, group: GroupId) -> Result<(), LogStoreError>;
 
@@ -132,6 +138,21 @@ pub trait LogStore: Send {
     fn scrub(&mut self, _bytes_max: u64) -> Result<Scrubbed, LogStoreError> {
         Ok(Scrubbed { is_pass_complete: true, ..Scrubbed::default() })
     }
+}
+
+/// The result of [`LogStore::stored`].
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct StoredLog {
+    /// The last compacted entry.
+    pub base: LogPosition,
+    /// The last entry, or the base.
+    pub last: LogPosition,
+    /// The term, and the vote in it.
+    pub vote: (u64, u64),
+    /// The same in the second copy when that was last synced, if there is one.
+    pub vote_copy: Option<(u64, u64)>,
+    /// Bytes of all groups that were written since the last sync.
+    pub unsynced_bytes: u64,
 }
 
 /// The result of [`LogStore::scrub`].

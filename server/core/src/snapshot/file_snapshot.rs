@@ -17,6 +17,7 @@ use crate::log_store::LogPosition;
 use crate::membership::Configuration;
 use crate::removal::RemovalReason;
 use crate::types::{LogIndex, Term};
+use crate::unsynced;
 
 use super::error::io;
 use super::files::{
@@ -145,6 +146,7 @@ impl UnfinishedSnapshot {
         files.write_whole(&new.join(META), &meta.to_file())?;
         let directory = new.with_file_name(name_of(meta.position));
         files.rename(&new, &directory)?;
+        unsynced::assert_durable("snapshots", &directory);
         Ok(FileSnapshot::new(&files, directory, meta))
     }
 

@@ -14,6 +14,7 @@ use super::error::io;
 use super::fuse::Fuse;
 use crate::log_store::LogPosition;
 use crate::removal::{self, RemovalReason};
+use crate::unsynced::{self, Part, parent};
 
 /// Name suffixes of unfinished files, and of files being removed. A start deletes both kinds.
 pub(super) const UNFINISHED: &str = ".new";
@@ -97,6 +98,7 @@ impl Files {
         self.step(Step::Create(path))
             .and_then(|()| fs::create_dir(path))
             .map_err(io("create directory", path))?;
+        unsynced::mark(path, Part::Name);
         self.sync_directory(parent)
     }
 
@@ -119,6 +121,7 @@ impl Files {
         path: &Path,
         bytes: &[u8],
     ) -> Result<(), SnapshotError> {
+        unsynced::mark(path, Part::Content);
         self.step(Step::Write(path, bytes))
             .and_then(|()| file.write_all(bytes))
             .map_err(io("write", path))
@@ -127,19 +130,20 @@ impl Files {
     /// Makes a file's bytes durable.
     pub(super) fn sync_file(&self, path: &Path) -> Result<(), SnapshotError> {
         self.step(Step::SyncFile(path))
-            .and_then(|()| File::open(path)?.sync_all())
+            .and_then(|()| unsynced::sync(path))
             .map_err(io("sync", path))
     }
 
     /// Makes the names in a directory durable.
     pub(super) fn sync_directory(&self, path: &Path) -> Result<(), SnapshotError> {
         self.step(Step::SyncDirectory(path))
-            .and_then(|()| File::open(path)?.sync_all())
+            .and_then(|()| unsynced::sync(path))
             .map_err(io("sync directory", path))
     }
 
     /// Moves a file or a directory to a free name within one file system, durably.
     pub(super) fn rename(&self, from: &Path, to: &Path) -> Result<(), SnapshotError> {
+        unsynced::assert_complete("snapshots", from);
         self.step(Step::Rename(from, to))
             .and_then(|()| removal::rename(from, to))
             .map_err(io("move to its place", to))?;
@@ -253,11 +257,4 @@ pub(super) fn with_end(path: &Path, end: &str) -> PathBuf {
     let mut path = OsString::from(path);
     path.push(end);
     PathBuf::from(path)
-}
-
-fn parent(path: &Path) -> &Path {
-    match path.parent() {
-        Some(parent) if parent != Path::new("") => parent,
-        Some(_) | None => Path::new("."),
-    }
 }

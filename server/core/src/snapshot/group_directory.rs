@@ -25,6 +25,7 @@ use crate::log_store::LogPosition;
 use crate::membership::Configuration;
 use crate::removal::RemovalReason;
 use crate::types::{LogIndex, Term};
+use crate::unsynced;
 
 #[cfg(feature = "rocksdb")]
 pub(crate) use self::copies::FileUse;
@@ -280,6 +281,9 @@ impl GroupDirectory {
         };
         surplus.iter().for_each(|snapshot| snapshot.retire());
         self.staging.clear()?;
+        // The caller removes the old state, and resets the log.
+        unsynced::assert_durable("snapshots", &new);
+        unsynced::assert_durable("snapshots", &self.path.join(CURRENT));
         Ok((opened, old))
     }
 }

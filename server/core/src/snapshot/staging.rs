@@ -21,6 +21,7 @@ use std::sync::atomic::AtomicBool;
 
 use crate::log_store::LogPosition;
 use crate::removal::{self, RemovalReason};
+use crate::unsynced::{self, Part};
 
 use super::error::io;
 use super::files::{CheckedSide, Files, SnapshotToCheck, read_if_there, size_and_checksum};
@@ -157,6 +158,7 @@ impl FileSink {
     /// Opens the file at the position, and cuts off what an interrupted clean-up may have left.
     fn open(&self) -> Result<File, SnapshotError> {
         let path = self.path(self.at.file);
+        unsynced::mark(&path, Part::Name);
         let open = || {
             let mut file = File::options().create(true).truncate(false).write(true).open(&path)?;
             removal::resize(&file, self.at.offset, RemovalReason::Unfinished)?;

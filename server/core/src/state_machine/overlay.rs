@@ -112,6 +112,11 @@ impl<'s, S: StateStore> Overlay<'s, S> {
         if before.is_none() && now.is_none() {
             return;
         }
+        assert!(
+            now.is_none() || self.sharding().owns(&key),
+            "state machine: entry {} writes {key:?}, which another group serves",
+            self.changes.applied.index
+        );
         let lease_before = before.map_or(0, |before| before.lease);
         let lease_now = now.as_ref().map_or(0, |now| now.lease);
         if lease_before != lease_now {

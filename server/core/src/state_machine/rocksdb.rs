@@ -12,6 +12,7 @@ mod compaction;
 mod copies;
 mod damage;
 mod inspect;
+mod invariants;
 mod owner;
 mod recent_keys;
 mod salvage;
@@ -33,6 +34,7 @@ use rocksdb::{
 use self::checkpoint::DIRECTORY;
 pub(super) use self::cluster::OwnCluster;
 use self::damage::{Damage, open_error};
+use self::invariants::Sampler;
 pub use self::owner::StateOwner;
 use self::recent_keys::RecentKeys;
 pub use self::salvage::{DamagedState, RecordRange};
@@ -91,6 +93,7 @@ pub struct RocksdbStateStore {
     write_buffer: WriteBuffer,
     cluster: OwnCluster,
     scrub_pass: scrub::SharedPass,
+    sampler: Sampler,
 }
 
 /// An open state, and what is kept of it in memory.
@@ -105,10 +108,7 @@ impl Opened {
     fn open(options: &Options, directory: &Path) -> Result<Opened, StateStoreError> {
         let db = DB::open(options, directory).map_err(|error| open_error(&error))?;
         let (applied, configuration) = (applied_in(&db)?, configuration_in(&db)?);
-        let sharding = match get(&db, SHARDING)? {
-            None => Sharding::default(),
-            Some(bytes) => decode(&bytes, "record of shards")?,
-        };
+        let sharding = sharding_in(&db)?;
         Ok(Opened { db, applied, configuration, sharding })
     }
 }
@@ -179,6 +179,7 @@ impl RocksdbStateStore {
             write_buffer: WriteBuffer::new(config.write_buffer_bytes),
             cluster,
             scrub_pass: Arc::default(),
+            sampler: Sampler::default(),
         })
     }
 
@@ -252,6 +253,7 @@ impl RocksdbStateStore {
 impl StateStore for RocksdbStateStore {
     fn get(&self, key: &[u8]) -> Result<Option<Versioned>, StateStoreError> {
         if let Some(recent) = self.recent_keys.get(key) {
+            self.assert_cache_hit(key, recent);
             return Ok(Some(recent.clone()));
         }
         self.lookup(KIND_KEY, key)?.map(|bytes| decode_versioned(&bytes)).transpose()
@@ -342,6 +344,7 @@ impl StateStore for RocksdbStateStore {
     fn write(&mut self, changes: Changes) -> Result<(), StateStoreError> {
         self.damage.check()?;
         self.fit_memory();
+        let before = self.counts();
         let mut batch = WriteBatch::default();
         let scratch = &mut self.scratch;
         for (key, versioned) in &changes.keys {
@@ -379,6 +382,7 @@ impl StateStore for RocksdbStateStore {
         }
         self.cluster.add_to_batch(&mut batch);
         batch.put(APPLIED, encode_applied(changes.applied));
+        let records = batch.len();
         let written = self.db.write_opt(batch, &self.write_options);
         let written = written.map_err(|error| engine("write the state", &error));
         written.inspect_err(|error| self.damage.note(error))?;
@@ -387,11 +391,12 @@ impl StateStore for RocksdbStateStore {
         }
         self.applied = changes.applied;
         if changes.configuration.is_some() {
-            self.configuration = changes.configuration;
+            self.configuration = changes.configuration.clone();
         }
-        if let Some(sharding) = changes.sharding {
-            self.sharding = sharding;
+        if let Some(sharding) = &changes.sharding {
+            self.sharding = sharding.clone();
         }
+        self.assert_written(&changes, records, before);
         Ok(())
     }
 }
@@ -415,6 +420,10 @@ fn applied_in(db: &DB) -> Result<LogPosition, StateStoreError> {
 /// The configuration in a state, if an entry has changed it.
 fn configuration_in(db: &DB) -> Result<Option<Configuration>, StateStoreError> {
     get(db, CONFIGURATION)?.map(|bytes| decode(&bytes, "configuration")).transpose()
+}
+
+fn sharding_in(db: &DB) -> Result<Sharding, StateStoreError> {
+    get(db, SHARDING)?.map_or(Ok(Sharding::default()), |bytes| decode(&bytes, "record of shards"))
 }
 
 fn get<'db>(db: &'db DB, key: &[u8]) -> Result<Option<DBPinnableSlice<'db>>, StateStoreError> {

@@ -1,6 +1,5 @@
 //! The states of a node's groups in RocksDB, each in a directory named after its group.
 
-use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -120,7 +119,7 @@ impl StateStores for RocksdbStateStores {
         copy.create_directory(&new)?;
         removal::remove(&path, RemovalReason::Replaced)
             .and_then(|()| removal::rename(&new, &path))
-            .and_then(|()| File::open(&self.directory)?.sync_all())
+            .and_then(|()| crate::unsynced::sync(&self.directory))
             .map_err(failed("put a state in place", &path))?;
         let applied = copy.applied.index.0;
         tracing::warn!(

@@ -21,6 +21,9 @@ use super::overlay::Overlay;
 use super::store::{Session, SessionHead, StateStore, StateStoreError};
 use crate::command::{MovedSession, Outcome, OutcomeKind, SessionLimits};
 
+/// The session of one of this many writes is compared with the store.
+const WRITES_PER_SAMPLE: u64 = 64;
+
 /// An index of the open sessions. It is derived from the stored sessions, and so from the log alone.
 #[derive(Debug, Default)]
 pub(super) struct SessionTable {
@@ -78,7 +81,12 @@ impl SessionTable {
         id: u64,
         sequence: u64,
     ) -> Result<Verdict, StateStoreError> {
-        let Some(progress) = self.open.get(&id) else {
+        let progress = self.open.get(&id);
+        let is_new = progress.is_some_and(|progress| sequence > progress.sequence);
+        if !is_new || overlay.revision().is_multiple_of(WRITES_PER_SAMPLE) {
+            self.assert_stored(overlay, id);
+        }
+        let Some(progress) = progress else {
             return Ok(Verdict::Refused(OutcomeKind::SessionExpired));
         };
         if sequence < progress.sequence {
@@ -147,6 +155,7 @@ impl SessionTable {
             self.long_answers.set(id, 0, 0);
             overlay.set_session(id, None);
         }
+        self.assert_stored(overlay, id);
     }
 
     /// Adds a session of another group, unless it has a later sequence number here. There is always
@@ -187,16 +196,42 @@ impl SessionTable {
                 && let Some(&(last_used, id)) = self.by_use.first()
                 && last_used <= limits.silent_since()
             {
-                self.close(overlay, id);
+                self.expire(overlay, id, limits);
                 continue;
             }
             match self.in_order.first() {
-                Some(&(kept, _, id)) if limits.may_expire(kept) => self.close(overlay, id),
+                Some(&(kept, _, id)) if limits.may_expire(kept) => self.expire(overlay, id, limits),
                 Some(_) => return false,
                 None => return true,
             }
         }
         true
+    }
+
+    fn expire<S: StateStore>(
+        &mut self,
+        overlay: &mut Overlay<'_, S>,
+        id: u64,
+        limits: SessionLimits,
+    ) {
+        if let Ok(Some(Session { kept, .. })) = overlay.session(id) {
+            let limit = limits.silent_since();
+            assert!(kept <= limit, "sessions: {id} expires, but was kept at {kept}, after {limit}");
+        }
+        self.close(overlay, id);
+    }
+
+    /// Asserts that the table has what the state has. A read that fails asserts nothing.
+    fn assert_stored<S: StateStore>(&self, overlay: &Overlay<'_, S>, id: u64) {
+        let Ok(stored) = overlay.session(id) else { return };
+        let stored = stored.map(|it| (it.sequence, it.last_used, it.kept));
+        let known = self.open.get(&id).map(|it| (it.sequence, it.last_used, it.kept));
+        assert!(
+            known == stored,
+            "sessions: {id} is {known:?} in the table, but {stored:?} is stored"
+        );
+        let sizes = [self.open.len(), self.in_order.len(), self.by_use.len()];
+        assert!(sizes == [sizes[0]; 3], "sessions: the indexes have {sizes:?} sessions");
     }
 
     /// Stores a session that is used now.
@@ -216,5 +251,20 @@ impl SessionTable {
         }
         self.by_use.insert((now.last_used, id));
         self.in_order.insert((now.kept, now.last_used, id));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state_machine::MemoryStateStore;
+
+    #[test]
+    #[should_panic(expected = "7 expires, but was kept at 5, after 0")]
+    fn a_session_whose_client_lives_never_expires() {
+        let store = MemoryStateStore::default();
+        let mut overlay = Overlay::new(&store, false);
+        overlay.set_session(7, Some(Session { kept: 5, ..Session::default() }));
+        SessionTable::default().expire(&mut overlay, 7, SessionLimits::default());
     }
 }

@@ -79,5 +79,5 @@ impl Drop for BackupWriter {
 /// Makes the name of a file or a directory durable.
 pub(super) fn sync_parent(path: &Path) -> Result<(), BackupError> {
     let parent = path.parent().filter(|parent| *parent != Path::new("")).unwrap_or(Path::new("."));
-    File::open(parent).and_then(|directory| directory.sync_all()).map_err(io("sync", parent))
+    server_core::unsynced::sync(parent).map_err(io("sync", parent))
 }

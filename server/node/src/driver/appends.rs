@@ -19,6 +19,7 @@ pub(super) fn merge_appends(messages: Vec<Message>) -> Vec<Message> {
     if messages.len() < 2 {
         return messages;
     }
+    let entries = messages.iter().map(|message| message.entries.len()).sum();
     let mut joined: Vec<Message> = Vec::new();
     // The position and the size of the last message to each peer.
     let mut last: BTreeMap<u64, (usize, usize)> = BTreeMap::new();
@@ -39,7 +40,19 @@ pub(super) fn merge_appends(messages: Vec<Message>) -> Vec<Message> {
             joined.push(message);
         }
     }
+    assert_whole(&joined, entries);
     joined
+}
+
+/// Asserts that the messages still have so many entries, and that no append has a gap.
+fn assert_whole(joined: &[Message], entries: usize) {
+    let found: usize = joined.iter().map(|message| message.entries.len()).sum();
+    assert!(found == entries, "appends: {found} of {entries} entries are left after joining");
+    for append in joined.iter().filter(|it| it.get_msg_type() == MessageType::MsgAppend) {
+        for (entry, place) in append.entries.iter().zip(append.index + 1..) {
+            assert!(entry.index == place, "appends: entry {} is sent as {place}", entry.index);
+        }
+    }
 }
 
 /// Whether both are appends of one leader, and `next` begins behind the last entry of `previous`.
@@ -101,6 +114,12 @@ mod tests {
         ] {
             assert_eq!(merge_appends(messages.clone()), messages);
         }
+    }
+
+    #[test]
+    #[should_panic(expected = "entry 5 is sent as 4")]
+    fn an_append_with_a_gap_is_never_sent() {
+        assert_whole(&[Message { index: 3, ..append(2, 4, 1) }], 1);
     }
 
     #[test]

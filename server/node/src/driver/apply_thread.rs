@@ -233,15 +233,29 @@ impl<S: StateStores> ApplyThread<S> {
                 }
                 Ok(Some(Completion::Applied { group, index, entries: applied, leases, bytes }))
             }
-            ApplyTask::Reads { group, reads } => {
+            ApplyTask::Reads { group, reads, least } => {
+                let applied = self.machines.get(&group).map(|it| it.machine.last_applied().index);
+                let applied = applied.unwrap_or(least);
+                assert!(
+                    applied >= least,
+                    "apply thread: a read is answered at entry {applied}, but {least} was committed \
+                     before it came"
+                );
                 self.reads_waiting.fetch_sub(reads.len(), Ordering::Relaxed);
                 self.answer(group, reads)?;
                 Ok(None)
             }
             ApplyTask::Install { group, received } => {
                 let hosted = self.machines.get_mut(&group).expect("added before its snapshots");
+                let offered = received.meta().position;
                 hosted.install(received)?;
                 let position = hosted.machine.last_applied();
+                let recorded = hosted.machine.store().installed_position();
+                assert!(
+                    position == offered && recorded == Some(offered),
+                    "apply thread: a snapshot at {offered:?} is installed, but the state is at \
+                     {position:?}, and says that it came from {recorded:?}"
+                );
                 let leases = hosted.machine.living_leases()?;
                 self.metrics.snapshots_installed.increment();
                 tracing::info!(group = group.0, index = position.index.0, "installed a snapshot");

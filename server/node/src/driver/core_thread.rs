@@ -18,7 +18,7 @@ use server_core::log_store::LogPosition;
 use server_core::replica::{
     CommittedEntry, Input, Persist, Rejection, ReplicaConfig, SendSnapshot,
 };
-use server_core::types::{GroupId, NodeId, RequestId, Role};
+use server_core::types::{GroupId, LogIndex, NodeId, RequestId, Role};
 
 use super::appends;
 use super::changes::Changes;
@@ -28,6 +28,7 @@ use super::hosted::HostedGroups;
 use super::idle::IdleTimers;
 use super::inbox::{Inbox, Lane, PendingRead, QueueSelection, Request, Taken, Urgency, refuse_all};
 use super::log_budget::LogBudget;
+use super::log_thread::Fsync;
 use super::messages::NodeError;
 use super::reclaimer::Parts;
 use super::repairs::RepairKeeper;
@@ -79,6 +80,7 @@ pub(super) struct CoreThread {
     pub(super) storage: StorageWatch,
     pub(super) idle_timers: IdleTimers,
     pub(super) log_budget: LogBudget,
+    pub(super) fsync: Fsync,
     pub(super) repairs: RepairKeeper,
     /// None if the node has no disk.
     pub(super) space: Option<SpaceKeeper>,
@@ -245,8 +247,9 @@ impl CoreThread {
         match completion {
             Completion::Persisted { numbers, bytes } => {
                 self.outbox.log_bytes -= bytes;
-                for (group, number) in numbers {
+                for (group, number, log) in numbers {
                     if let Some(hosted) = self.groups.get_for_input(group) {
+                        hosted.invariants.on_persisted(number, log, self.fsync);
                         hosted.step(Input::Persisted(number));
                     }
                 }
@@ -264,12 +267,14 @@ impl CoreThread {
                 if let Some(hosted) = self.groups.get_for_input(group) {
                     // The old snapshots are of the state that was replaced.
                     hosted.snapshots.clear();
+                    hosted.invariants.on_flushed(position);
                     hosted.step(Input::Installed { position, leases });
                 }
             }
             Completion::SnapshotTaken { group, snapshots } => {
                 if let Some(hosted) = self.groups.get_for_input(group) {
                     self.directory.set_newest_snapshot(group, snapshots.first());
+                    snapshots.iter().for_each(|it| hosted.invariants.on_flushed(it.position()));
                     hosted.snapshots = snapshots;
                     let input = match hosted.snapshots.first() {
                         Some(newest) => Input::SnapshotTaken {
@@ -369,11 +374,7 @@ impl CoreThread {
                         hosted.step(Input::Write { request, command });
                     }
                 }
-                Request::Read(read) => {
-                    let request = self.request_ids.next();
-                    hosted.pending.read(request, read);
-                    hosted.step(Input::Read { request });
-                }
+                Request::Read(read) => hosted.read(self.request_ids.next(), read),
                 Request::LocalRead(read) => match hosted.replica().admit_local_read() {
                     Ok(()) => local_reads.push(read),
                     Err(rejection) => read.reply.send(Err(rejection.into()), &mut wake_list),
@@ -390,7 +391,7 @@ impl CoreThread {
                 }
             }
         }
-        self.outbox.serve(group, local_reads);
+        self.outbox.serve(group, local_reads, LogIndex(0));
     }
 
     fn perform(&mut self, group: GroupId) {
@@ -439,7 +440,8 @@ impl CoreThread {
             let first = hosted.configuration().clone();
             self.outbox.change_state(ApplyTask::TakeSnapshot { group, first });
         }
-        self.outbox.serve(group, hosted.pending.take_reads(&effects.reads));
+        let (reads, least) = hosted.pending.take_reads(&effects.reads);
+        self.outbox.serve(group, reads, least);
         let mut wake_list = WakeList::default();
         let term = hosted.term();
         for (request, reply) in effects.replies {
@@ -501,10 +503,10 @@ impl Outbox {
         }
     }
 
-    fn serve(&mut self, group: GroupId, reads: Vec<PendingRead>) {
+    fn serve(&mut self, group: GroupId, reads: Vec<PendingRead>, least: LogIndex) {
         if !reads.is_empty() {
             self.reads_waiting.fetch_add(reads.len(), Ordering::Relaxed);
-            self.tasks.push(ApplyTask::Reads { group, reads });
+            self.tasks.push(ApplyTask::Reads { group, reads, least });
         }
     }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use raft::eraftpb::Entry;
-use server_core::log_store::{Fragments, LogPosition, LogStoreError, RecoveredLog};
+use server_core::log_store::{Fragments, LogPosition, LogStoreError, RecoveredLog, StoredLog};
 use server_core::membership::Configuration;
 use server_core::replica::{AppliedEntry, AppliedState, CommittedEntry, Persist};
 use server_core::snapshot::{ReceivedSnapshot, SnapshotSource, SnapshotStaging};
@@ -93,8 +93,8 @@ pub(super) enum ApplyTask {
     /// Applies entries. `bytes`: their size in memory. `urgent`: is a request waiting for the
     /// result?
     Entries { group: GroupId, entries: Vec<CommittedEntry>, bytes: usize, urgent: bool },
-    /// Answers reads from the state at that point.
-    Reads { group: GroupId, reads: Vec<PendingRead> },
+    /// Answers reads from the state at that point, which must have the entry `least`.
+    Reads { group: GroupId, reads: Vec<PendingRead>, least: LogIndex },
     /// Replaces the state by a snapshot.
     Install { group: GroupId, received: ReceivedSnapshot },
     /// Takes a snapshot of the state at that point. `first` is the group's first configuration.
@@ -122,9 +122,10 @@ pub(super) enum ApplyTask {
 /// The result of a task, for the core thread.
 #[derive(Debug)]
 pub(super) enum Completion {
-    /// All batches of these groups up to these numbers are durable. `bytes`: their size.
+    /// All batches of these groups up to these numbers are durable, and the log store says this
+    /// of their logs. `bytes`: their size.
     Persisted {
-        numbers: Vec<(GroupId, PersistNumber)>,
+        numbers: Vec<(GroupId, PersistNumber, Option<StoredLog>)>,
         bytes: usize,
     },
     /// The group's state machine has applied all entries up to `index`. `bytes`: their size.

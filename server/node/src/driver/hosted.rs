@@ -9,11 +9,12 @@ use server_core::membership::Configuration;
 use server_core::replica::{Effects, Input, Rejection, Repairs, Replica, ReplicaStatus, Reply};
 use server_core::shard::first_leader;
 use server_core::snapshot::{ReceivedSnapshot, SnapshotSource};
-use server_core::types::{GroupId, NodeId, RequestId, Role, Term};
+use server_core::types::{GroupId, LogIndex, NodeId, RequestId, Role, Term};
 use tokio::sync::watch;
 
 use super::administration::{AdministerReply, Administered};
 use super::inbox::PendingRead;
+use super::invariants::Invariants;
 use super::messages::{KeptAlive, NodeError, WriteReply};
 use super::reply_to::{ReplyTo, WakeList};
 use super::snapshot_io::IncomingSnapshot;
@@ -24,6 +25,7 @@ pub(super) struct Hosted {
     replica: Replica,
     layer: Box<dyn ReplicaLayer>,
     pub(super) pending: Pending,
+    pub(super) invariants: Invariants,
     status: watch::Sender<ReplicaStatus>,
     /// The snapshots of its state that are kept, newest first.
     pub(super) snapshots: Vec<Arc<dyn SnapshotSource>>,
@@ -42,7 +44,8 @@ pub(super) struct Hosted {
 #[derive(Debug, Default)]
 pub(super) struct Pending {
     writes: HashMap<RequestId, ReplyTo<WriteReply>>,
-    reads: HashMap<RequestId, PendingRead>,
+    /// Each read with an entry that its answer must include.
+    reads: HashMap<RequestId, (PendingRead, LogIndex)>,
     keep_alives: HashMap<RequestId, ReplyTo<KeptAlive>>,
     administered: HashMap<RequestId, AdministerReply>,
 }
@@ -71,11 +74,13 @@ impl Hosted {
         let now = replica.status();
         let leads_first = first_leader(group, &now.voters).is_none_or(|first| first == now.id);
         let held_back = if leads_first { 0 } else { election_ticks };
+        let invariants = Invariants::new(&now);
         let (status, _) = watch::channel(now);
         Hosted {
             replica,
             layer,
             pending: Pending::default(),
+            invariants,
             status,
             snapshots: Vec::new(),
             announced: BTreeMap::new(),
@@ -97,6 +102,13 @@ impl Hosted {
 
     pub(super) fn step(&mut self, input: Input) {
         self.layer.step(&mut self.replica, input);
+    }
+
+    /// Starts a linearizable read, which must see all that is known to be committed by now.
+    pub(super) fn read(&mut self, request: RequestId, read: PendingRead) {
+        let least = self.invariants.is_enabled().then(|| self.replica.commit_index());
+        self.pending.reads.insert(request, (read, least.unwrap_or_default()));
+        self.step(Input::Read { request });
     }
 
     /// Passes the message that announced a snapshot to the replica. The replica answers with the
@@ -163,7 +175,9 @@ impl Hosted {
     }
 
     pub(super) fn take_effects(&mut self) -> Effects {
-        self.layer.take_effects(&mut self.replica)
+        let effects = self.layer.take_effects(&mut self.replica);
+        self.invariants.on_effects(&effects);
+        effects
     }
 
     /// Publishes the replica's current status.
@@ -277,10 +291,6 @@ impl Pending {
         self.writes.insert(request, reply);
     }
 
-    pub(super) fn read(&mut self, request: RequestId, read: PendingRead) {
-        self.reads.insert(request, read);
-    }
-
     pub(super) fn keep_alive(&mut self, request: RequestId, reply: ReplyTo<KeptAlive>) {
         self.keep_alives.insert(request, reply);
     }
@@ -289,9 +299,15 @@ impl Pending {
         self.administered.insert(request, reply);
     }
 
-    /// Removes these reads from the pending ones and returns them.
-    pub(super) fn take_reads(&mut self, requests: &[RequestId]) -> Vec<PendingRead> {
-        requests.iter().filter_map(|request| self.reads.remove(request)).collect()
+    /// Removes these reads from the pending ones. Returns them, and an entry that they must see.
+    pub(super) fn take_reads(&mut self, requests: &[RequestId]) -> (Vec<PendingRead>, LogIndex) {
+        let mut least = LogIndex(0);
+        let reads = requests.iter().filter_map(|request| {
+            let (read, index) = self.reads.remove(request)?;
+            least = least.max(index);
+            Some(read)
+        });
+        (reads.collect(), least)
     }
 
     pub(super) fn resolve(
@@ -329,7 +345,7 @@ impl Pending {
         let error = NodeError::Rejected(rejection);
         if let Some(waiter) = self.writes.remove(&request) {
             waiter.send(Err(error), wake_list);
-        } else if let Some(read) = self.reads.remove(&request) {
+        } else if let Some((read, _)) = self.reads.remove(&request) {
             read.reply.send(Err(error), wake_list);
         } else if let Some(waiter) = self.keep_alives.remove(&request) {
             waiter.send(Err(error), wake_list);

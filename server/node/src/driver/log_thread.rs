@@ -67,8 +67,9 @@ impl GroupCommit {
         }
     }
 
-    fn completion(&mut self) -> Completion {
-        let numbers = mem::take(&mut self.numbers).into_iter().collect();
+    fn completion(&self, store: &dyn LogStore) -> Completion {
+        let numbers = self.numbers.iter();
+        let numbers = numbers.map(|(group, last)| (*group, *last, store.stored(*group))).collect();
         Completion::Persisted { numbers, bytes: self.bytes }
     }
 }
@@ -109,7 +110,7 @@ impl LogThread {
     }
 
     /// Performs one write and at most one sync.
-    fn write(&mut self, mut commit: GroupCommit) -> Result<(), LogStoreError> {
+    fn write(&mut self, commit: GroupCommit) -> Result<(), LogStoreError> {
         if commit.batches.is_empty() {
             return Ok(());
         }
@@ -121,7 +122,7 @@ impl LogThread {
         }
         let compactions = commit.batches.iter().filter(|batch| batch.compact.is_some()).count();
         self.metrics.compactions.add(compactions as u64);
-        self.inbox.push_completions([commit.completion()], Urgency::Now);
+        self.inbox.push_completions([commit.completion(&*self.store)], Urgency::Now);
         Ok(())
     }
 

@@ -41,6 +41,7 @@ mod hosted;
 mod housekeeping;
 mod idle;
 mod inbox;
+mod invariants;
 mod log_budget;
 mod log_thread;
 mod messages;

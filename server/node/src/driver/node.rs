@@ -233,6 +233,7 @@ impl Node {
             storage,
             idle_timers: IdleTimers::default(),
             log_budget,
+            fsync: config.fsync,
             repairs: RepairKeeper::default(),
             space: space_keeper,
             scrubber,

@@ -85,6 +85,10 @@ impl LogStore for TestLog {
         self.log.lock().unwrap().write(batches, sync)
     }
 
+    fn stored(&self, group: GroupId) -> Option<server_core::log_store::StoredLog> {
+        self.log.lock().unwrap().stored(group)
+    }
+
     fn remove(&mut self, group: GroupId) -> Result<(), LogStoreError> {
         self.log.lock().unwrap().remove(group)
     }

@@ -148,3 +148,19 @@ fn a_backlog_is_read_one_page_at_a_time_and_never_gives_a_placeholder() {
     assert_eq!(cache.take_backlog(), [change, entry(4, 3)]);
     assert_eq!(cache.backlog_end(), None);
 }
+
+#[test]
+#[should_panic(expected = "a placeholder is written for entry 1")]
+fn a_placeholder_never_takes_the_place_of_its_entry() {
+    let mut cache = cache(position(0, 0), 2);
+    cache.set_unloaded(&[100]);
+    cache.append(&Vec::from_iter(cache.with_placeholders(1)));
+}
+
+#[test]
+#[should_panic(expected = "entry 2 of term 1 was replaced")]
+fn a_replaced_entry_is_never_served() {
+    let mut cache = cache(position(0, 0), 2);
+    cache.pages.push_back([entry(2, 1)].into());
+    let _ = cache.entries(2, 3, None, GetEntriesContext::empty(true));
+}

@@ -1,5 +1,6 @@
 //! The file operations of the journal, behind a trait with which tests inject errors.
 
+use std::cell::Cell;
 use std::fs::{self, File};
 use std::hash::{BuildHasher, RandomState};
 use std::io;
@@ -9,6 +10,7 @@ use std::path::{Path, PathBuf};
 use super::super::LogStoreError;
 use crate::medium::UncachedFile;
 use crate::removal::{self, ASIDE, Aside, RemovalReason};
+use crate::unsynced::{self, Part};
 
 const SUFFIX: &str = ".segment";
 
@@ -93,6 +95,7 @@ impl FileSystem for Directory {
     fn create(&self, name: &str) -> io::Result<Box<dyn RawFile>> {
         let mut options = File::options();
         let file = options.read(true).write(true).create_new(true).open(self.0.join(name))?;
+        unsynced::mark(&self.0.join(name), Part::Name);
         Ok(Box::new(file))
     }
 
@@ -118,7 +121,7 @@ impl FileSystem for Directory {
     }
 
     fn sync_directory(&self) -> io::Result<()> {
-        File::open(&self.0)?.sync_all()
+        unsynced::sync(&self.0)
     }
 
     fn directory(&self) -> &Path {
@@ -184,15 +187,20 @@ pub(super) struct Slot {
     pub(super) name: String,
     pub(super) path: PathBuf,
     file: Box<dyn RawFile>,
+    unsynced_bytes: Cell<u64>,
 }
 
 impl Slot {
+    fn new(id: u32, seed: u32, name: &str, path: PathBuf, file: Box<dyn RawFile>) -> Slot {
+        Slot { id, seed, name: name.to_owned(), path, file, unsynced_bytes: Cell::new(0) }
+    }
+
     /// Opens a file of this directory; none if its name is not one of the journal's.
     pub(super) fn open(files: &dyn FileSystem, name: &str) -> Result<Option<Slot>, LogStoreError> {
         let Some((id, seed)) = parse_name(name) else { return Ok(None) };
         let path = files.directory().join(name);
         let file = files.open(name).map_err(io_error("open", &path))?;
-        Ok(Some(Slot { id, seed, name: name.to_owned(), path, file }))
+        Ok(Some(Slot::new(id, seed, name, path, file)))
     }
 
     /// Makes an empty file that is still there after a power loss.
@@ -203,7 +211,7 @@ impl Slot {
         let path = files.directory().join(&name);
         let file = files.create(&name).map_err(io_error("create", &path))?;
         files.sync_directory().map_err(io_error("sync directory", files.directory()))?;
-        Ok(Slot { id, seed, name, path, file })
+        Ok(Slot::new(id, seed, &name, path, file))
     }
 
     /// Opens a file that is no segment; none if it is missing.
@@ -213,7 +221,7 @@ impl Slot {
     ) -> Result<Option<Slot>, LogStoreError> {
         let path = files.directory().join(name);
         match files.open(name) {
-            Ok(file) => Ok(Some(Slot { id: 0, seed: 0, name: name.to_owned(), path, file })),
+            Ok(file) => Ok(Some(Slot::new(0, 0, name, path, file))),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(io_error("open", &path)(error)),
         }
@@ -229,7 +237,7 @@ impl Slot {
             None => {
                 let path = files.directory().join(name);
                 let file = files.create(name).map_err(io_error("create", &path))?;
-                Slot { id: 0, seed: 0, name: name.to_owned(), path, file }
+                Slot::new(0, 0, name, path, file)
             }
         };
         files.sync_directory().map_err(io_error("sync directory", files.directory()))?;
@@ -239,8 +247,7 @@ impl Slot {
     /// Reopens the file for reads that bypass the page cache. `None` if there is no cache.
     pub(super) fn reopen_uncached(&self) -> Result<Option<Slot>, LogStoreError> {
         let file = self.file.uncached(&self.path).map_err(io_error("open", &self.path))?;
-        let (name, path) = (self.name.clone(), self.path.clone());
-        Ok(file.map(|file| Slot { id: self.id, seed: self.seed, name, path, file }))
+        Ok(file.map(|file| Slot::new(self.id, self.seed, &self.name, self.path.clone(), file)))
     }
 
     /// Fills the buffer from this place on, and returns less than its size at the end of the file.
@@ -267,6 +274,7 @@ impl Slot {
 
     /// Writes all bytes, usually with one system call.
     pub(super) fn write(&self, bytes: &[u8], offset: u64) -> Result<(), LogStoreError> {
+        self.unsynced_bytes.set(self.unsynced_bytes() + bytes.len() as u64);
         let mut written = 0;
         while written < bytes.len() {
             let source = match self.file.write_at(&bytes[written..], offset + written as u64) {
@@ -285,7 +293,22 @@ impl Slot {
 
     /// Makes all written data durable.
     pub(super) fn sync(&self) -> Result<(), LogStoreError> {
-        self.file.sync().map_err(io_error("sync", &self.path))
+        self.file.sync().map_err(io_error("sync", &self.path))?;
+        self.unsynced_bytes.set(0);
+        Ok(())
+    }
+
+    /// The bytes that were written since the last sync.
+    pub(super) fn unsynced_bytes(&self) -> u64 {
+        self.unsynced_bytes.get()
+    }
+
+    /// Asserts that a power loss would not change the file, on which `action` relies.
+    #[track_caller]
+    pub(super) fn assert_synced(&self, action: &str) {
+        let (name, bytes) = (&self.name, self.unsynced_bytes());
+        assert!(bytes == 0, "log store: {action}, but {bytes} bytes of {name} are not synced");
+        unsynced::assert_durable("log store", &self.path);
     }
 
     /// The size in bytes.

@@ -6,7 +6,7 @@ use std::ops::Range;
 use raft::eraftpb;
 
 use crate::log_store::{Extent, LogBatch, LogPosition};
-use crate::types::LogIndex;
+use crate::types::{GroupId, LogIndex};
 
 use super::files::Slot;
 use super::item::Piece;
@@ -60,6 +60,11 @@ impl GroupLog {
     /// The position of the last entry, or the base.
     pub(super) fn last_position(&self) -> LogPosition {
         self.position_at(self.last_index())
+    }
+
+    /// The term, and the vote in it.
+    pub(super) fn vote(&self) -> (u64, u64) {
+        (self.hard_state.term, self.hard_state.vote)
     }
 
     /// The position of the base, or of an entry that is in the log.
@@ -176,6 +181,13 @@ impl Segments {
         let segment = self.get_mut(entry.segment);
         segment.live_entries -= 1;
         segment.live_bytes -= entry.piece.stored_bytes();
+    }
+
+    /// Asserts the counts by which files are freed: too few lose entries, and too many fill the disk.
+    pub(super) fn assert_live_entries(&self, groups: &BTreeMap<GroupId, GroupLog>) {
+        let live: u64 = self.0.values().map(|segment| segment.live_entries).sum();
+        let kept: u64 = groups.values().map(|log| log.entries.len() as u64).sum();
+        assert!(live == kept, "log store: {live} entries count as live, but the logs have {kept}");
     }
 
     /// Removes the files without live data, except for the newest, and returns them.

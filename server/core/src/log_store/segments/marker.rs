@@ -53,6 +53,7 @@ impl MarkerWriter {
 
     /// Marks a segment that has just been synced, once.
     pub(super) fn mark(&mut self, number: u64, slot: &Slot) {
+        slot.assert_synced("a segment is marked as the newest");
         if std::mem::replace(&mut self.number, number) != number
             && let Err(error) = self.replace(number, slot)
         {

@@ -14,6 +14,7 @@
 //! and before the change is acknowledged. A power loss may tear it, but then the journal is whole
 //! and the next start writes it again.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use protobuf::Message;
@@ -56,28 +57,46 @@ pub(super) struct PromiseRecord {
 }
 
 /// The open `promises` file.
-pub(super) struct PromiseFile(Slot);
+pub(super) struct PromiseFile {
+    slot: Slot,
+    /// The term and the vote of each group at the last sync.
+    synced_votes: RefCell<BTreeMap<GroupId, (u64, u64)>>,
+}
 
 impl PromiseFile {
     /// Opens the file in this directory, and creates it if it is missing.
     pub(super) fn open(directory: &dyn FileSystem) -> Result<PromiseFile, LogStoreError> {
-        Slot::open_or_create(directory, FILE).map(PromiseFile)
+        let slot = Slot::open_or_create(directory, FILE)?;
+        slot.assert_synced("the promises are opened");
+        Ok(PromiseFile { slot, synced_votes: RefCell::default() })
+    }
+
+    /// The term and the vote of a group that a power loss would leave in the file.
+    pub(super) fn synced_vote(&self, group: GroupId) -> (u64, u64) {
+        self.synced_votes.borrow().get(&group).copied().unwrap_or_default()
     }
 
     /// Is the second record readable?
     pub(super) fn is_intact(&self) -> Result<bool, LogStoreError> {
         let mut bytes = Vec::new();
-        self.0.reopen_uncached().ok().flatten().as_ref().unwrap_or(&self.0).read_all(&mut bytes)?;
-        Ok(record::decode(&bytes, PAGE_BYTES, self.0.seed).is_some())
+        self.slot
+            .reopen_uncached()
+            .ok()
+            .flatten()
+            .as_ref()
+            .unwrap_or(&self.slot)
+            .read_all(&mut bytes)?;
+        Ok(record::decode(&bytes, PAGE_BYTES, self.slot.seed).is_some())
     }
 
-    /// Records that the journal is synced up to this sequence number.
-    pub(super) fn note_durable(&self, sequence: u64) -> Result<(), LogStoreError> {
+    /// Records that the journal is synced up to this sequence number, in the file `newest`.
+    pub(super) fn note_durable(&self, sequence: u64, newest: &Slot) -> Result<(), LogStoreError> {
+        newest.assert_synced("a record is noted as durable");
         let mut buffer = Vec::with_capacity(HEADER_BYTES);
         record::begin(&mut buffer);
         let header = Header { kind: Kind::End, number: 0, sequence, durable: sequence };
-        record::finish(&mut buffer, 0, header, self.0.seed);
-        self.0.write(&buffer, 0)
+        record::finish(&mut buffer, 0, header, self.slot.seed);
+        self.slot.write(&buffer, 0)
     }
 
     /// Replaces the second record. The header has the segment, and `freed` as its sequence number.
@@ -103,9 +122,15 @@ impl PromiseFile {
             }
             item::encode_hard_state(&mut buffer, *group, &hard_state);
         }
-        record::finish(&mut buffer, 0, header, self.0.seed);
-        self.0.write(&buffer, PAGE_BYTES as u64)?;
-        if sync { self.0.sync() } else { Ok(()) }
+        record::finish(&mut buffer, 0, header, self.slot.seed);
+        self.slot.write(&buffer, PAGE_BYTES as u64)?;
+        if sync {
+            self.slot.sync()?;
+        }
+        if self.slot.unsynced_bytes() == 0 {
+            self.synced_votes.replace(groups.iter().map(|(id, log)| (*id, log.vote())).collect());
+        }
+        Ok(())
     }
 }
 

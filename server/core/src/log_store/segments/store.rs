@@ -8,7 +8,7 @@ use raft::eraftpb;
 
 use crate::log_store::{
     Extent, Fragments, LogBatch, LogPosition, LogStore, LogStoreError, OnDamage, PartlyLoadedLog,
-    RecoveredLog, Repair, Scrubbed,
+    RecoveredLog, Repair, Scrubbed, StoredLog,
 };
 use crate::types::{GroupId, LogIndex, Term};
 
@@ -79,8 +79,8 @@ pub struct SegmentLogStore {
     freed: u64,
     /// The ends of the logs, for the trailer. Groups are never removed from it, so that the trailer never shrinks.
     ends: Ends,
-    /// Files that can be freed once the record with this sequence number is durable.
-    given_up: Vec<(u64, Slot)>,
+    /// Files that can be freed once the record with this sequence number, in this segment, is durable.
+    given_up: Vec<(u64, u64, Slot)>,
     /// Number of the segment that is written to.
     newest: u64,
     /// The position of the next record.
@@ -249,6 +249,9 @@ impl SegmentLogStore {
     /// sparse ones move into it.
     fn start_segment(&mut self, sparse_max: usize) -> Result<(), LogStoreError> {
         let slot = self.spares.take()?;
+        for file in self.segments.0.values().map(|segment| &segment.slot).chain([&slot]) {
+            file.assert_synced("a segment begins");
+        }
         let number = self.newest + 1;
         let mut buffer = Vec::new();
         let head = record::begin(&mut buffer);
@@ -304,7 +307,7 @@ impl SegmentLogStore {
             self.has_new_promise |= self.durable_segment != self.newest;
             self.durable_segment = self.newest;
             if let Some(promises) = &self.promises {
-                promises.note_durable(self.durable)?;
+                promises.note_durable(self.durable, slot)?;
             }
             self.marker.mark(self.newest, slot);
         }
@@ -317,11 +320,21 @@ impl SegmentLogStore {
     /// The end of a file's use must be durable before the file is overwritten, or else a power loss
     /// could restore the reference to the file but not its content.
     fn conclude(&mut self, sync: bool) -> Result<(), LogStoreError> {
+        self.segments.assert_live_entries(&self.groups);
         let sequence = self.sequence;
         let dead = self.segments.take_dead(self.newest);
-        self.given_up.extend(dead.into_iter().map(|slot| (sequence, slot)));
-        let free = self.given_up.extract_if(.., |(sequence, _)| *sequence <= self.durable);
-        let free: Vec<(u64, Slot)> = free.collect();
+        self.given_up.extend(dead.into_iter().map(|slot| (sequence, self.newest, slot)));
+        let free = self.given_up.extract_if(.., |(sequence, ..)| *sequence <= self.durable);
+        let free: Vec<(u64, u64, Slot)> = free.collect();
+        let newest = &self.segments.get(self.newest).slot;
+        if free.iter().any(|(_, segment, _)| *segment == self.newest) {
+            newest.assert_synced("a file is reused");
+        }
+        let unsynced = newest.unsynced_bytes();
+        assert!(
+            !sync || unsynced == 0,
+            "log store: a durable write leaves {unsynced} bytes unsynced"
+        );
         if !free.is_empty() {
             self.freed = self.durable;
         }
@@ -335,7 +348,7 @@ impl SegmentLogStore {
             self.failed = written.is_err();
             written?;
         }
-        free.into_iter().for_each(|(_, slot)| self.spares.give_back(slot));
+        free.into_iter().for_each(|(.., slot)| self.spares.give_back(slot));
         Ok(())
     }
 
@@ -469,6 +482,18 @@ impl LogStore for SegmentLogStore {
             scrubbed.found_damage |= self.mend_trailer_and_promises()?;
         }
         Ok(scrubbed)
+    }
+
+    fn stored(&self, group: GroupId) -> Option<StoredLog> {
+        let log = self.groups.get(&group)?;
+        Some(StoredLog {
+            base: log.base,
+            last: log.last_position(),
+            vote: log.vote(),
+            vote_copy: self.promises.as_ref().map(|promises| promises.synced_vote(group)),
+            // Older segments were synced when the newest one began.
+            unsynced_bytes: self.segments.get(self.newest).slot.unsynced_bytes(),
+        })
     }
 
     fn kept_bytes_max(&self) -> u64 {

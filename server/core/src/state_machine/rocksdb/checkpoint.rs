@@ -51,6 +51,7 @@ impl SnapshotStore for RocksdbStateStore {
         let (db, options) = (Arc::clone(&self.db), self.options.clone());
         let damage = Arc::clone(&self.damage);
         let applied = self.applied;
+        self.assert_memory_agrees();
         Ok(Box::new(move || {
             let taken = taker.take(|to| {
                 // This flushes first, because there is no write-ahead log. Entries are applied
@@ -134,6 +135,7 @@ impl SnapshotStore for RocksdbStateStore {
         self.applied = opened.applied;
         self.configuration = opened.configuration;
         self.sharding = opened.sharding;
+        self.assert_installed(&meta);
         old.remove_with(old_db);
         Ok(())
     }

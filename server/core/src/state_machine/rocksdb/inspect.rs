@@ -9,14 +9,13 @@ use rocksdb::{BlockBasedOptions, Cache, DB, Options, WriteOptions};
 use super::checkpoint::DIRECTORY;
 use super::damage::{Damage, open_error};
 use super::recent_keys::RecentKeys;
-use super::{RocksdbStateStore, applied_in, configuration_in, get};
+use super::{RocksdbStateStore, applied_in, configuration_in, sharding_in};
 use crate::command::LockHolder;
 use crate::log_store::LogPosition;
 use crate::medium::UncachedFile;
-use crate::shard::Sharding;
 use crate::snapshot::GroupDirectory;
 use crate::state_machine::rocksdb_records::{
-    KIND_KEY, KIND_LEASE, KIND_LOCK, KIND_SESSION, SHARDING, Scratch, decode, split_versioned,
+    KIND_KEY, KIND_LEASE, KIND_LOCK, KIND_SESSION, Scratch, decode, split_versioned,
 };
 use crate::state_machine::{Lease, Session, StateStoreError};
 
@@ -101,10 +100,7 @@ impl RocksdbStateStore {
         options.set_max_file_opening_threads(1);
         let db = DB::open_for_read_only(&options, directory, false)
             .map_err(|error| open_error(&error))?;
-        let sharding = match get(&db, SHARDING)? {
-            None => Sharding::default(),
-            Some(bytes) => decode(&bytes, "record of shards")?,
-        };
+        let sharding = sharding_in(&db)?;
         Ok(RocksdbStateStore {
             group: GroupDirectory::without_snapshots(directory, DIRECTORY),
             options,
@@ -121,6 +117,7 @@ impl RocksdbStateStore {
             damage: Arc::new(Damage::in_memory()),
             cluster: super::OwnCluster::default(),
             scrub_pass: Arc::default(),
+            sampler: super::Sampler::default(),
         })
     }
 

@@ -63,6 +63,10 @@ impl RecentKeys {
         self.young_bytes += bytes;
     }
 
+    pub(super) fn len(&self) -> usize {
+        self.young.len() + self.old.len()
+    }
+
     pub(super) fn clear(&mut self) {
         *self = RecentKeys::new(self.generation_bytes_max * 2);
     }
