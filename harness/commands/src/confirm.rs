@@ -65,9 +65,9 @@ pub fn run(args: &ConfirmArgs) -> anyhow::Result<Tally> {
     let file = args.accepted.or_beside(chosen.as_deref().or(recorded.as_deref()));
     let accepted = file.read()?;
     let test = KeptTest::find(&args.finding, &accepted, &file)?;
-    if args.measure
-        && (test.entry.is_some() || test.origin.is_dir() || test.finding.failures.is_empty())
-    {
+    let is_measurable =
+        test.entry.is_none() && !test.origin.is_dir() && !test.finding.failures.is_empty();
+    if args.measure && !is_measurable {
         bail!(BadUsage(
             "--measure needs the file of a finding, as `hunt` and `shrink` write it".to_owned()
         ));
@@ -130,7 +130,7 @@ pub fn run(args: &ConfirmArgs) -> anyhow::Result<Tally> {
         }
         return measure(&runs, &sweep(spec), &test.origin);
     }
-    if test.finding.rate.is_none() && args.runs.is_none() {
+    if is_measurable && !is_about_limit && test.finding.rate.is_none() && args.runs.is_none() {
         output::note(
             "hint: `confirm --measure` on the build with the bug measures how often it fails, \
              so that fewer runs confirm a fix",
@@ -211,7 +211,7 @@ fn report_line(run: &Path) -> String {
 pub fn summary(title: &str, Confirmed { account, failed_runs }: &Confirmed) -> String {
     let mut text = if title.is_empty() { String::new() } else { line("finding", title) };
     text += &line("result", &result(account));
-    if !account.is_seen && account.passed_count() > 0 {
+    if !account.is_seen && !account.is_exact && account.passed_count() > 0 {
         let basis = match account.usable_rate() {
             Some(rate) => format!("assuming the measured failure rate of {rate} runs"),
             None => {

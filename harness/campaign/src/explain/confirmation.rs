@@ -40,6 +40,10 @@ pub struct Confirmation {
     /// The number of passing runs that the user asked for. Replaces the rule based on
     /// [`MISS_PROBABILITY_MAX`].
     pub asked: Option<u32>,
+    /// Whether the recorded seed alone decides. That holds for a limit on a simulated run without
+    /// faults: its costs hardly change between builds, but with another seed a correct system may
+    /// miss the limit.
+    pub is_exact: bool,
     /// Whether runs of a search can help. False for a finding without faults.
     pub(crate) can_search: bool,
     /// Whether the scenario waits for an event, and the search has not yet tried every injection
@@ -70,6 +74,7 @@ impl Confirmation {
             self.can_search && self.search.inconclusive_in_a_row < SEARCH_INCONCLUSIVE_MAX;
         let source = match () {
             () if self.is_seen || self.has_enough() => return None,
+            () if self.is_exact && self.scenario.started > 0 => return None,
             () if has_scenario && (!has_search || self.scenario.started <= self.search.started) => {
                 RunOrigin::Scenario
             }
@@ -110,6 +115,9 @@ impl Confirmation {
 
     /// The probability that this many runs would have passed if the defect were still there.
     pub fn chance_of_miss(&self) -> f64 {
+        if self.is_exact && self.scenario.passed > 0 {
+            return 0.0;
+        }
         let Some(rate) = self.usable_rate() else {
             return (1.0 - 1.0 / f64::from(ASSUMED_ONE_IN)).powf(self.passed_count().into());
         };
@@ -178,6 +186,16 @@ mod tests {
             (0, 4, 3)
         );
         assert!((account.chance_of_miss() - 1.0 / 210.0).abs() < 1e-9);
+    }
+
+    #[test]
+    fn an_exact_cost_is_judged_with_its_own_seed_only() {
+        for (answer, code) in [(OracleAnswer::Passed, 0), (missed(), 125)] {
+            let mut account = Confirmation { is_exact: true, ..Confirmation::default() };
+            let source = account.start().unwrap();
+            account.add(source, &answer);
+            assert_eq!((account.start(), account.tally().exit_code()), (None, code));
+        }
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use platform::output;
 use report::words;
-use runner::failure::{FaultsAndSettings, SPIN, START, Signature, Trigger, title};
+use runner::failure::{FaultsAndSettings, SPIN, START, Signature, Trigger, is_limit, title};
 use runner::scenario::Rate;
 
 use super::Occurrence;
@@ -46,10 +46,14 @@ impl Finding {
         let OccurrenceGroup { mut profile, mut occurrences } = group;
         occurrences.sort_by(|one, other| one.run.ended_after.total_cmp(&other.run.ended_after));
         let example = best_example(&occurrences, &profile, context).clone();
-        let explanation = match context.explanations.get(&example.id()) {
+        let mut explanation = match context.explanations.get(&example.id()) {
             Some(explanation) => Explanation::clone(explanation),
             None => Explanation { about: example.id(), ..Explanation::default() },
         };
+        if is_limit(&example.primary().signature.check) {
+            // A limit is set for one load. With a smaller load, a correct system may miss it too.
+            explanation.smaller_run = None;
+        }
         let smaller = explanation.smaller_run.as_ref().and_then(|run| example.in_smaller_run(run));
         let trigger = explanation.trigger.clone().filter(|it| profile.always_had(&it.needs));
         let trigger = trigger.map(|trigger| without_refuted_settings(trigger, &occurrences));

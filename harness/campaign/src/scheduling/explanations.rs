@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use platform::output;
 use report::trace::Trace;
-use runner::failure::FaultEffects;
+use runner::failure::{FaultEffects, is_limit};
 use runner::run::records::own_files;
 
 use super::read_outcome::read_smaller_run;
@@ -33,6 +33,8 @@ struct ExplanationPass {
     simulated_min: Duration,
     /// Minimum time in which the pass achieves anything for a real run.
     real_min: Duration,
+    /// Whether the pass helps with a missed limit, which holds only for the load of its run.
+    suits_limits: bool,
     is_due: fn(&Driver<'_>, &Finding) -> bool,
     /// Works on a finding for about the given time, and returns the finding's new explanation.
     work: fn(&Driver<'_>, &Finding, Duration) -> anyhow::Result<Explanation>,
@@ -43,6 +45,7 @@ const SHRINKING: ExplanationPass = ExplanationPass {
     share: 0.6,
     simulated_min: Duration::from_secs(5),
     real_min: Duration::from_secs(120),
+    suits_limits: false,
     is_due: |_, finding| finding.explanation.shrink_stage() < Some(ShrinkStage::Shrunk),
     work: |driver, finding, time| driver.shrink(finding, time),
 };
@@ -56,6 +59,7 @@ const PASSES: [ExplanationPass; 5] = [
         share: 1.0,
         simulated_min: Duration::from_secs(2),
         real_min: Duration::MAX,
+        suits_limits: false,
         is_due: |driver, finding| Trace::read(&driver.smallest_run(finding)).is_none(),
         work: |driver, finding, _| {
             trace::trace(driver.runs, &driver.smallest_run(finding), &[])?;
@@ -65,6 +69,7 @@ const PASSES: [ExplanationPass; 5] = [
     ExplanationPass {
         activity: "measuring the failure rate of",
         share: 0.6,
+        suits_limits: true,
         is_due: |_, finding| finding.explanation.rate.is_none_or(|rate| !is_measured(rate)),
         work: |driver, finding, time| driver.measure_rate(finding, time),
         ..SHRINKING
@@ -74,6 +79,7 @@ const PASSES: [ExplanationPass; 5] = [
         share: 1.0,
         simulated_min: Duration::from_secs(15),
         real_min: Duration::MAX,
+        suits_limits: false,
         is_due: |driver, finding| !driver.smallest_run(finding).join("why.txt").exists(),
         work: |driver, finding, time| driver.why(finding, time),
     },
@@ -97,7 +103,10 @@ impl Driver<'_> {
             };
             let findings = (1..).zip(self.recorder.evaluation.findings.clone());
             let due = Vec::from_iter(findings.filter(|(_, it)| {
-                it.can_be_explained() && minimum(it) <= left(deadline) && (pass.is_due)(self, it)
+                it.can_be_explained()
+                    && (pass.suits_limits || !is_limit(&it.signature().check))
+                    && minimum(it) <= left(deadline)
+                    && (pass.is_due)(self, it)
             }));
             for (position, (number, finding)) in due.iter().enumerate() {
                 let time = (left(end) / (due.len() - position) as u32).max(minimum(finding));

@@ -70,12 +70,16 @@ pub fn confirm(runs: &ChildRuns, question: &Question<'_>) -> anyhow::Result<Conf
     let kinds = Vec::from_iter(acted.map(|(_, step)| step.fault.as_str()));
     let seed = spec.seed.unwrap_or_default();
     let space = Space::around(subject, spec, &kinds)?;
+    let is_about_limit = finding.failures.iter().any(|it| is_limit(&it.check));
     let account = Confirmation {
         rate: finding.rate,
         asked: question.runs,
         // A limit holds only for the faults and the cluster of its scenario.
-        can_search: !space.faults(spec.world).is_empty()
-            && !finding.failures.iter().any(|it| is_limit(&it.check)),
+        can_search: !space.faults(spec.world).is_empty() && !is_about_limit,
+        is_exact: is_about_limit
+            && spec.is_simulated()
+            && spec.steps.is_empty()
+            && question.runs.is_none(),
         has_untried_points: spec.steps.iter().any(Step::is_at_event),
         ..Confirmation::default()
     };
