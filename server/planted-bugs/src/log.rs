@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use raft::eraftpb::{ConfState, Entry, EntryType};
 use server::log_store::{
     Fragments, LogBatch, LogPosition, LogStore, LogStoreError, RecoveredLog, Repair, Scrubbed,
+    StoredLog,
 };
 use server::types::{GroupId, LogIndex};
 
@@ -55,6 +56,12 @@ impl BuggyLog {
 }
 
 impl LogStore for BuggyLog {
+    /// Most bugs test the checkers, and so turn the driver's assertions off. These test the assertions.
+    fn stored(&self, group: GroupId) -> Option<StoredLog> {
+        let bugs = [Bug::ReadBeforeApply, Bug::UncheckedError, Bug::DoubleVote];
+        bugs.contains(&self.shared.bug).then(|| self.store.stored(group))?
+    }
+
     fn groups(&mut self) -> Result<Vec<GroupId>, LogStoreError> {
         self.store.groups()
     }

@@ -461,6 +461,13 @@ impl Replica {
         (self.engine.leader(), self.engine.term(), self.engine.configuration_index())
     }
 
+    /// The index and the term that the state must have reached before it answers a read that comes now. Under
+    /// Raft, earlier leaders may have committed more than this replica knows until an entry of its term is committed.
+    pub fn least_for_read(&self) -> LogPosition {
+        let term = if matches!(self.engine, Engine::Raft(_)) { self.term() } else { Term(0) };
+        LogPosition { index: self.commit_index(), term }
+    }
+
     /// Exposes raft-rs to planted bugs, which corrupt its state in ways that no input can.
     #[cfg(feature = "planted-bugs")] // hook of server/planted-bugs
     pub fn raft(&mut self) -> Option<&mut raft::Raft<impl raft::Storage>> {

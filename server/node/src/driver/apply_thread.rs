@@ -234,12 +234,12 @@ impl<S: StateStores> ApplyThread<S> {
                 Ok(Some(Completion::Applied { group, index, entries: applied, leases, bytes }))
             }
             ApplyTask::Reads { group, reads, least } => {
-                let applied = self.machines.get(&group).map(|it| it.machine.last_applied().index);
+                let applied = self.machines.get(&group).map(|it| it.machine.last_applied());
                 let applied = applied.unwrap_or(least);
                 assert!(
-                    applied >= least,
-                    "apply thread: a read is answered at entry {applied}, but {least} was committed \
-                     before it came"
+                    applied.index >= least.index && applied.term >= least.term,
+                    "apply thread: a read is answered at {applied:?}, but it came when the commit \
+                     index and the term were {least:?}"
                 );
                 self.reads_waiting.fetch_sub(reads.len(), Ordering::Relaxed);
                 self.answer(group, reads)?;

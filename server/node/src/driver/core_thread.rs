@@ -18,7 +18,7 @@ use server_core::log_store::LogPosition;
 use server_core::replica::{
     CommittedEntry, Input, Persist, Rejection, ReplicaConfig, SendSnapshot,
 };
-use server_core::types::{GroupId, LogIndex, NodeId, RequestId, Role};
+use server_core::types::{GroupId, NodeId, RequestId, Role};
 
 use super::appends;
 use super::changes::Changes;
@@ -257,6 +257,7 @@ impl CoreThread {
             Completion::Applied { group, index, entries, leases, bytes } => {
                 self.outbox.apply_bytes -= bytes;
                 if let Some(hosted) = self.groups.get_for_input(group) {
+                    hosted.invariants.on_applied(&entries);
                     hosted.step(Input::Applied { index, entries, leases });
                 }
             }
@@ -391,7 +392,7 @@ impl CoreThread {
                 }
             }
         }
-        self.outbox.serve(group, local_reads, LogIndex(0));
+        self.outbox.serve(group, local_reads, LogPosition::default());
     }
 
     fn perform(&mut self, group: GroupId) {
@@ -503,7 +504,7 @@ impl Outbox {
         }
     }
 
-    fn serve(&mut self, group: GroupId, reads: Vec<PendingRead>, least: LogIndex) {
+    fn serve(&mut self, group: GroupId, reads: Vec<PendingRead>, least: LogPosition) {
         if !reads.is_empty() {
             self.reads_waiting.fetch_add(reads.len(), Ordering::Relaxed);
             self.tasks.push(ApplyTask::Reads { group, reads, least });

@@ -93,8 +93,8 @@ pub(super) enum ApplyTask {
     /// Applies entries. `bytes`: their size in memory. `urgent`: is a request waiting for the
     /// result?
     Entries { group: GroupId, entries: Vec<CommittedEntry>, bytes: usize, urgent: bool },
-    /// Answers reads from the state at that point, which must have the entry `least`.
-    Reads { group: GroupId, reads: Vec<PendingRead>, least: LogIndex },
+    /// Answers reads from the state at that point, which must have reached the index and the term of `least`.
+    Reads { group: GroupId, reads: Vec<PendingRead>, least: LogPosition },
     /// Replaces the state by a snapshot.
     Install { group: GroupId, received: ReceivedSnapshot },
     /// Takes a snapshot of the state at that point. `first` is the group's first configuration.

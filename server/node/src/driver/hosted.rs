@@ -9,7 +9,7 @@ use server_core::membership::Configuration;
 use server_core::replica::{Effects, Input, Rejection, Repairs, Replica, ReplicaStatus, Reply};
 use server_core::shard::first_leader;
 use server_core::snapshot::{ReceivedSnapshot, SnapshotSource};
-use server_core::types::{GroupId, LogIndex, NodeId, RequestId, Role, Term};
+use server_core::types::{GroupId, NodeId, RequestId, Role, Term};
 use tokio::sync::watch;
 
 use super::administration::{AdministerReply, Administered};
@@ -44,8 +44,8 @@ pub(super) struct Hosted {
 #[derive(Debug, Default)]
 pub(super) struct Pending {
     writes: HashMap<RequestId, ReplyTo<WriteReply>>,
-    /// Each read with an entry that its answer must include.
-    reads: HashMap<RequestId, (PendingRead, LogIndex)>,
+    /// Each read with the index and the term that the state must have reached.
+    reads: HashMap<RequestId, (PendingRead, LogPosition)>,
     keep_alives: HashMap<RequestId, ReplyTo<KeptAlive>>,
     administered: HashMap<RequestId, AdministerReply>,
 }
@@ -106,7 +106,8 @@ impl Hosted {
 
     /// Starts a linearizable read, which must see all that is known to be committed by now.
     pub(super) fn read(&mut self, request: RequestId, read: PendingRead) {
-        let least = self.invariants.is_enabled().then(|| self.replica.commit_index());
+        let known = self.replica.least_for_read();
+        let least = self.invariants.is_enabled().then_some(known);
         self.pending.reads.insert(request, (read, least.unwrap_or_default()));
         self.step(Input::Read { request });
     }
@@ -299,12 +300,12 @@ impl Pending {
         self.administered.insert(request, reply);
     }
 
-    /// Removes these reads from the pending ones. Returns them, and an entry that they must see.
-    pub(super) fn take_reads(&mut self, requests: &[RequestId]) -> (Vec<PendingRead>, LogIndex) {
-        let mut least = LogIndex(0);
+    /// Removes these reads from the pending ones. Returns them, and the least position for them.
+    pub(super) fn take_reads(&mut self, requests: &[RequestId]) -> (Vec<PendingRead>, LogPosition) {
+        let mut least = LogPosition::default();
         let reads = requests.iter().filter_map(|request| {
-            let (read, index) = self.reads.remove(request)?;
-            least = least.max(index);
+            let (read, known) = self.reads.remove(request)?;
+            least = least.max(known);
             Some(read)
         });
         (reads.collect(), least)

@@ -8,8 +8,8 @@ use std::collections::VecDeque;
 
 use raft::eraftpb::{Message, MessageType};
 use server_core::log_store::{LogPosition, StoredLog};
-use server_core::replica::{Effects, ReplicaStatus};
-use server_core::types::{LogIndex, PersistNumber};
+use server_core::replica::{AppliedEntry, Effects, ReplicaStatus, Reply};
+use server_core::types::{LogIndex, PersistNumber, Term};
 
 use super::log_thread::Fsync;
 
@@ -25,6 +25,8 @@ pub(super) struct Invariants {
     durable: LogIndex,
     /// The highest entry that the files of the state are known to have.
     flushed: LogIndex,
+    /// The term and the revision of each entry that was applied since the last effects, in order.
+    applied: Vec<(Term, u64)>,
 }
 
 /// The parts of a log that a batch sets.
@@ -51,6 +53,11 @@ impl Invariants {
     /// Notes that a snapshot was taken or installed.
     pub(super) fn on_flushed(&mut self, position: LogPosition) {
         self.flushed = self.flushed.max(position.index);
+    }
+
+    /// Notes the entries that the apply thread reports.
+    pub(super) fn on_applied(&mut self, entries: &[AppliedEntry]) {
+        self.applied.extend(entries.iter().map(|entry| (entry.term, entry.outcome.revision)));
     }
 
     /// Asserts that the log store has the batches up to `number`, which are reported as durable.
@@ -81,6 +88,13 @@ impl Invariants {
             is_written,
             "log thread: {all:?} is reported as {number:?}, but the log is {log:?}"
         );
+        if let Some((term, vote)) = before.map(|it| it.vote).filter(|it| it.0 == log.vote.0) {
+            assert!(
+                vote == 0 || vote == log.vote.1,
+                "log thread: the vote for {vote} in term {term} is replaced by {}",
+                log.vote.1
+            );
+        }
         if fsync == Fsync::Always {
             let StoredLog { last, vote, vote_copy, unsynced_bytes, .. } = log;
             let has_voted = before.is_some_and(|before| before.vote != vote);
@@ -115,11 +129,28 @@ impl Invariants {
                 must_sync: persist.must_sync,
             });
         }
+        self.assert_replies(effects);
         let Some(log) = self.stored else { return };
         if let Some(index) = effects.committed.last().map(|entry| entry.index) {
             self.assert_durable(index, "applied");
         }
         effects.messages.iter().for_each(|message| self.assert_message(message, log));
+    }
+
+    /// Asserts that each acknowledged write has an applied entry of its own.
+    fn assert_replies(&mut self, effects: &Effects) {
+        let is_enabled = self.is_enabled();
+        let mut applied = self.applied.drain(..);
+        for (_, reply) in effects.replies.iter().filter(|_| is_enabled) {
+            if let Reply::Applied { term, outcome } = reply {
+                let revision = outcome.revision;
+                assert!(
+                    applied.any(|entry| entry == (*term, revision)),
+                    "core thread: a write of term {term} is acknowledged at revision {revision}, \
+                     but no such entry was applied"
+                );
+            }
+        }
     }
 
     fn assert_message(&self, message: &Message, log: StoredLog) {

@@ -5,12 +5,14 @@ use std::sync::Arc;
 
 use raft::eraftpb::{ConfState, Entry};
 use server::log_store::{
-    Cause, Fragments, LogBatch, LogStore, LogStoreError, RecoveredLog, Repair, Scrubbed,
+    Cause, Fragments, LogBatch, LogStore, LogStoreError, RecoveredLog, Repair, Scrubbed, StoredLog,
 };
 use server::types::{GroupId, LogIndex};
 
 use super::Switch;
-use crate::benchmark::{QUEUED_ENTRIES_KEPT, SHORT_LOG_REFUSED, TORN_END_REFUSED};
+use crate::benchmark::{
+    OVERWRITTEN_ACKED, QUEUED_ENTRIES_KEPT, READ_BEFORE_COMMIT, SHORT_LOG_REFUSED, TORN_END_REFUSED,
+};
 
 pub(super) struct PublishedLog {
     pub(super) switch: Arc<Switch>,
@@ -18,6 +20,12 @@ pub(super) struct PublishedLog {
 }
 
 impl LogStore for PublishedLog {
+    /// The other bugs turn the driver's assertions off.
+    fn stored(&self, group: GroupId) -> Option<StoredLog> {
+        let mut bugs = [READ_BEFORE_COMMIT, OVERWRITTEN_ACKED].into_iter();
+        bugs.any(|bug| self.switch.is_on(bug)).then(|| self.store.stored(group))?
+    }
+
     fn groups(&mut self) -> Result<Vec<GroupId>, LogStoreError> {
         self.store.groups()
     }
