@@ -6,8 +6,8 @@ use std::sync::atomic::Ordering;
 
 use campaign::outcome::{RunFailure, RunId, RunOutcome, RunPurpose};
 use campaign::render::portable_command;
+use campaign::scheduling::explorer::Exploration;
 use campaign::scheduling::{CONFIRMATIONS, KEPT_RUNS};
-use campaign::search::exploration::Exploration;
 use planted_bugs::Bug;
 use platform::output;
 use replica_test::{Found, Plan};

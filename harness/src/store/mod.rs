@@ -10,7 +10,7 @@ use planted_bugs::benchmark::{further_arguments, unpadded};
 pub(crate) fn install() {
     runner::usage::BUG_CHECK
         .get_or_init(|| |bug| replica_test::worlds::check_bug_of_process(bug.map(unpadded)));
-    campaign::search::exploration::EXPLORER.get_or_init(|| exploration::explore);
+    campaign::scheduling::explorer::EXPLORER.get_or_init(|| exploration::explore);
 }
 
 /// The rows that the store adds to the tables of `list`.

@@ -15,6 +15,7 @@
 //! | `started` | notes the start of each run, and checks the runs that a killed command has left |
 //! | `follow_ups` | plans experiments, repetitions and real-world checks for the findings |
 //! | `explanations` | shrinks and traces the findings after the last run |
+//! | `explorer` | the interface to the in-process search of the store |
 //! | `controls`, `accepted_scenarios` | run the negative controls, and the scenarios of accepted findings |
 //!
 //! Nothing here decides the result; see `evaluation` for that.
@@ -23,6 +24,7 @@ mod accepted_scenarios;
 mod controls;
 mod driver;
 mod explanations;
+pub mod explorer;
 mod follow_ups;
 mod read_outcome;
 mod recorder;

@@ -1,32 +1,10 @@
 //! Searches simulated clusters of the store, on one core beside the runs.
 
-use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use parking_lot::Mutex;
-use runner::failure::Signature;
-
-use super::source::{Explored, Hunt};
-
-/// The work of the thread that searches the store's replicas.
-pub struct Exploration<'a> {
-    pub seed: u64,
-    /// The name of a planted bug.
-    pub bug: Option<String>,
-    /// The folder of the search, for the fault plans of violations.
-    pub folder: &'a Path,
-    /// The plans of earlier findings, which run first.
-    pub retries: Vec<PathBuf>,
-    /// The number of violations of each kind so far.
-    pub times: BTreeMap<Signature, u64>,
-    pub has_ended: &'a AtomicBool,
-    pub results: &'a Mutex<Explored>,
-}
-
-/// The function that searches the store's replicas. Set by an executable that links the store.
-pub static EXPLORER: OnceLock<fn(Exploration<'_>)> = OnceLock::new();
+use super::source::Hunt;
+use crate::scheduling::explorer::{EXPLORER, Exploration};
 
 /// Simulates the store's replicas until `runs` returns, beginning with the plans of the search in the folder `origin`.
 pub(super) fn simulate_replicas_during(

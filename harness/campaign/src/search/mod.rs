@@ -26,7 +26,7 @@ mod function_coverage;
 mod hunted;
 
 pub mod confirm;
-pub mod exploration;
+mod exploration;
 mod load;
 mod measured;
 pub mod merge;

@@ -31,6 +31,7 @@ use crate::executor::jobs::{EndedJob, Job, ends_by};
 use crate::executor::shards::ShardRun;
 use crate::grouping::group_failures;
 use crate::outcome::RunOutcome;
+use crate::scheduling::explorer::Explored;
 use crate::scheduling::{Deadlines, FollowUps, PlannedRun, RunFeedback, RunSource};
 
 /// The search gives up after this many runs in a row in which the harness failed.
@@ -64,13 +65,6 @@ pub type Observer = fn(&Path, &Started, &EndedJob, Duration) -> anyhow::Result<(
 
 /// The callback for each generated run. Set by the tool that benchmarks searches.
 pub static OBSERVER: OnceLock<Observer> = OnceLock::new();
-
-/// The results of the store's simulation, which runs on another thread, that are not yet recorded.
-#[derive(Default)]
-pub struct Explored {
-    pub clusters: u64,
-    pub outcomes: Vec<RunOutcome>,
-}
 
 /// A search that is running.
 pub(super) struct Hunt<'a> {

@@ -11,8 +11,7 @@ use anyhow::{Context, ensure};
 use parking_lot::Mutex;
 use systems::seed::stream_seed;
 
-use crate::search::exploration::{EXPLORER, Exploration};
-use crate::search::source::Explored;
+use crate::scheduling::explorer::{EXPLORER, Exploration, Explored};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Time after which a thread that was asked to end counts as stuck. It may have to shrink a failure first.

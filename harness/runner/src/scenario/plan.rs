@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nemesis::fault::{ClusterShape, Fault, FaultKind, UnknownFault, fault_kind};
+use nemesis::faults::{HOLD, PARTITION};
 use nemesis::faults::{event_triggered_fault, names_same};
 use nemesis::plan::PlannedFault;
 use nemesis::spec::{FaultSpec, known_variants};
@@ -96,7 +97,8 @@ pub fn planned(steps: &[Step], setting: &Setting) -> Result<Vec<PlannedFault>, S
         if step.length.is_zero() {
             return Err(StepError::Empty { number });
         }
-        let may_overlap = step.is_at_event() || step.names_same() || *kind == nemesis::faults::HOLD;
+        let heals_alone = [HOLD, PARTITION].contains(kind);
+        let may_overlap = heals_alone || step.is_at_event() || step.names_same();
         if !step.names_same() {
             ended += faults[ended..].iter().take_while(|other| other.stop <= step.at).count();
         }
@@ -159,7 +161,7 @@ pub fn steps(plan: &[PlannedFault]) -> Vec<Step> {
 #[cfg(test)]
 mod tests {
     use nemesis::fault::FAULTS;
-    use nemesis::plan::{PlanOptions, plan};
+    use nemesis::plan::{PlanOptions, plan, plan_paced_faults};
 
     use super::*;
     use crate::scenario::file::tests::step;
@@ -174,7 +176,7 @@ mod tests {
 
     #[test]
     fn a_plan_comes_back_as_it_was_written() {
-        let drawn = plan(&PlanOptions {
+        let options = PlanOptions {
             kinds: FAULTS.to_vec(),
             interval: Duration::from_secs(9),
             time_limit: Duration::from_secs(120),
@@ -183,10 +185,13 @@ mod tests {
             at_once_max: 2,
             keep_quorum: false,
             seed: 7,
-        });
-        let again = planned(&steps(&drawn), &setting()).unwrap();
-        assert_eq!(format!("{again:?}"), format!("{drawn:?}"));
-        assert!(drawn.len() > 10);
+        };
+        // A paced plan has the overlapping partitions of a contested election.
+        for drawn in [plan(&options), plan_paced_faults(&options)] {
+            let again = planned(&steps(&drawn), &setting()).unwrap();
+            assert_eq!(format!("{again:?}"), format!("{drawn:?}"));
+            assert!(drawn.len() > 10);
+        }
     }
 
     #[test]
