@@ -11,9 +11,14 @@ use super::split::planned_duration;
 use crate::evaluation::Evaluation;
 use crate::executor::folder::{CampaignFolder, INDEX};
 
-/// The expected time of all runs of one round, one after the other.
+/// The expected time of all runs of one round, one after the other. A simulated run of a few nodes takes about
+/// half of its virtual time.
 pub(super) fn expected_round_duration(cases: &[Case]) -> Duration {
-    cases.iter().map(planned_duration).sum()
+    let expected = |case: &Case| match case.spec.is_simulated() {
+        true => case.spec.time_limit * case.record.seeds / 2,
+        false => planned_duration(case),
+    };
+    cases.iter().map(expected).sum()
 }
 
 /// The lines of `--list`.

@@ -14,6 +14,9 @@ use crate::log_store::LogPosition;
 use crate::replica::CommittedEntry;
 use crate::shard::Sharding;
 
+/// One in this many entries reads each key again that it changes, to check the value that it has assumed.
+const SAMPLED_ENTRIES: u64 = 16;
+
 /// The state as the current entry sees it: the store plus the changes not yet written. Every change goes through here,
 /// so that indexes and events always agree with the state.
 pub(super) struct Overlay<'s, S> {
@@ -109,13 +112,21 @@ impl<'s, S: StateStore> Overlay<'s, S> {
         before: Option<&Versioned>,
         now: Option<Versioned>,
     ) {
+        let index = self.changes.applied.index;
+        if index.0.is_multiple_of(SAMPLED_ENTRIES)
+            && let Ok(held) = self.value_of(&key)
+        {
+            assert!(
+                held.as_ref() == before,
+                "state machine: entry {index} changes {key:?}, but is wrong about its previous value"
+            );
+        }
         if before.is_none() && now.is_none() {
             return;
         }
         assert!(
             now.is_none() || self.sharding().owns(&key),
-            "state machine: entry {} writes {key:?}, which another group serves",
-            self.changes.applied.index
+            "state machine: entry {index} writes {key:?}, which another group serves"
         );
         let lease_before = before.map_or(0, |before| before.lease);
         let lease_now = now.as_ref().map_or(0, |now| now.lease);
@@ -209,6 +220,10 @@ impl<'s, S: StateStore> Overlay<'s, S> {
 
     /// Ends a lease. All keys and locks must have been detached.
     pub(super) fn end_lease(&mut self, id: u64) {
+        for changes in [&self.changes.lease_keys, &self.changes.lease_locks] {
+            let left = attached(Vec::new(), changes, id);
+            assert!(left.is_empty(), "state machine: lease {id} ends, but still has {left:?}");
+        }
         self.changes.leases.insert(id, None);
         self.leases.push(LeaseChange::Ended { id });
     }

@@ -239,6 +239,14 @@ impl SessionTable {
         let last_used = overlay.revision();
         let session = Session { last_used, ..session };
         let Session { sequence, kept, .. } = session;
+        if self.open.get(&id).is_some_and(|before| before.sequence == sequence)
+            && let Ok(Some(Session { outcome: Some(answer), .. })) = overlay.session(id)
+        {
+            assert!(
+                session.outcome.as_ref() == Some(&answer),
+                "sessions: session {id} loses the answer to its write {sequence}, which a retry needs"
+            );
+        }
         self.set(id, Progress { sequence, last_used, kept });
         self.long_answers.set(id, last_used, session.encoded_len());
         overlay.set_session(id, Some(session));
