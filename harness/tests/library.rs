@@ -18,7 +18,7 @@ use harness::workloads::workload::{Expectation, Interface, Workload};
 use harness::{Finished, HuntSpec, NoVerdict, NodeId, Registry, RunSpec, ShrinkSpec, WhySpec};
 use test_runner::Requirement::{Python, Simulation};
 use test_runner::Test;
-use tokio::io::AsyncReadExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 harness::embed!(
@@ -45,7 +45,8 @@ fn main() {
     test_runner::main(tests, 2)
 }
 
-/// A server that answers each connection with the next number.
+/// A server that answers the request `t` with the next number, and any other with the last one. A status request
+/// must not take a number, or a control might see none of the repeated numbers.
 const ADAPTER_FILE: &str = r#"
 format = 2
 client.protocol = "tickets"
@@ -60,8 +61,9 @@ server = socket.create_server(("{{ ip }}", {{ port }}))
 with open(path, "ab", buffering=0) as file:
     while True:
         with server.accept()[0] as client:
-            count += file.write(b".")
             try:
+                if client.recv(1) == b"t":
+                    count += file.write(b".")
                 client.sendall(count.to_bytes(8, "big"))
             except OSError:
                 pass
@@ -71,8 +73,12 @@ with open(path, "ab", buffering=0) as file:
 struct Tickets;
 struct TicketClient(SocketAddr);
 
-async fn take(address: SocketAddr, timeout: Duration) -> std::io::Result<u64> {
-    let ticket = async { TcpStream::connect(address).await?.read_u64().await };
+async fn ask(address: SocketAddr, request: u8, timeout: Duration) -> std::io::Result<u64> {
+    let ticket = async {
+        let mut stream = TcpStream::connect(address).await?;
+        stream.write_u8(request).await?;
+        stream.read_u64().await
+    };
     tokio::time::timeout(timeout, ticket).await?
 }
 
@@ -82,9 +88,9 @@ impl Nodes for Tickets {
     }
 
     fn status(&self, address: SocketAddr, timeout: Duration) -> BoxFuture<'_, Option<NodeStatus>> {
-        Box::pin(
-            async move { take(address, timeout).await.ok().map(|_| NodeStatus::leading(true, 0)) },
-        )
+        Box::pin(async move {
+            ask(address, b's', timeout).await.ok().map(|_| NodeStatus::leading(true, 0))
+        })
     }
 }
 
@@ -101,7 +107,7 @@ impl Client for TicketClient {
         timeout: Duration,
     ) -> BoxFuture<'a, Completion> {
         Box::pin(async move {
-            take(self.0, timeout)
+            ask(self.0, b't', timeout)
                 .await
                 .map_or_else(|error| Completion::info(call, error), Completion::ok)
         })

@@ -260,7 +260,7 @@ fn result(account: &Confirmation) -> String {
         "the scenario's fault is no longer triggered, and some other injection points have not \
          been tried"
     } else {
-        "too few runs were conclusive"
+        "too few runs were conclusive, or fitted into the budget"
     };
     format!("not confirmed, because {obstacle}; {not_seen}")
 }

@@ -22,7 +22,7 @@ pub enum ReadRunError {
     #[error(
         "{} is not the folder of a run: it has no run.json\n\
          hint: give a folder such as results/latest, results/<workload>-<faults>/<time>-<seed>, \
-         or SUITE-RUN/runs/NAME/latest", folder.display()
+         or SUITE-RUN/runs/NAME/latest; `run --scenario FILE` makes one from the file of a finding", folder.display()
     )]
     NotARun {
         /// The folder.

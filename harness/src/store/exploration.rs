@@ -64,7 +64,7 @@ fn outcomes(
         found.shorten();
         found.measure(1, None);
         failure.guarantee =
-            "The invariants of Raft hold, and the history is linearizable.".to_owned();
+            "The invariants of Raft, sessions, leases and watches hold, and the history is linearizable.".to_owned();
         failure.summary = format!("in a simulated cluster: {}", found.violation);
         failure.operations = found.story();
         outcome.plan = found.plan.to_toml();

@@ -39,14 +39,14 @@ impl World {
         }
         match &mut own.watch {
             None => self.watch_somewhere(&mut own),
-            Some((_, _, watch)) => {
+            Some((at, _, watch)) => {
                 while let Some(result) = look(watch) {
                     match result {
                         Ok(batch) => {
                             own.next = batch.revision + 1;
                             self.coverage.add(Counter::ChangesWatched, batch.events.len() as u64);
                             for event in &batch.events {
-                                let result = own.seen.on_reported(event);
+                                let result = own.seen.on_reported(at.node as u64 + 1, event);
                                 self.must_hold(result);
                             }
                         }

@@ -29,7 +29,7 @@ const FEW_NODES: u16 = 3;
 const OTHER_NODES: [u16; 9] = [3, 5, 4, 6, 7, 8, 9, 2, 1];
 const TIME_LIMIT: &str = "time-limit";
 /// The values of `--snapshot-entries` for an adapter file that uses it and names none.
-const SNAPSHOT_ENTRIES: [&str; 4] = ["20", "20", "200", "10000"];
+const SNAPSHOT_ENTRIES: [&str; 4] = ["20", "20", "200", "0"];
 
 /// One value of each option, by its long name, as the adapter file has it. The settings are one option.
 type Options = BTreeMap<String, String>;

@@ -36,7 +36,7 @@ use crate::scheduling::{Driver, EXPLAINING_MIN, ScenarioTarget};
 /// Up to this number of cores, there is one concurrent run per core. Larger machines are limited by their disk.
 const SMALL_MACHINE: usize = 8;
 
-/// Under a budget, the in-process search takes at most one in this many seconds.
+/// The in-process search comes on top of a budget, and takes at most the budget divided by this.
 const EXPLORED_PART: u32 = 10;
 
 /// Options of `suite`.
@@ -254,7 +254,7 @@ fn run_phases(
     spec: &SuiteSpec,
     clusters: u64,
     accepted: &Accepted,
-    limits: JobLimits,
+    mut limits: JobLimits,
 ) -> anyhow::Result<()> {
     let RunningSuite { cases, systems, night, .. } = *source;
     let mut driver = Driver::new(runs, &night.path, source.record.campaign.clone(), |_| {})?;
@@ -273,14 +273,19 @@ fn run_phases(
             ReplicaSearch { clusters, threads, seed, bug, stops_at_failure, folder: &night.path };
         let end =
             limits.deadline.map(|end| began + end.saturating_duration_since(began) / EXPLORED_PART);
+        let count = |clusters| words::format_count(clusters, "simulated cluster");
+        output::note(&format!("first, the in-process search of {}", count(clusters)));
         let found =
             search.run(|| runs.is_stopped() || end.is_some_and(|end| Instant::now() >= end))?;
         source.record.explored += found.clusters;
-        let word = if found.outcomes.is_empty() { "valid" } else { "invalid" };
+        limits.deadline = limits.deadline.map(|end| end + began.elapsed());
+        let failures = Vec::from_iter(found.outcomes.iter().flat_map(|it| &it.failures));
+        let word = if failures.is_empty() { "valid" } else { "invalid" };
+        let mut line = format!("{word:<15} in-process search: {}", count(found.clusters));
+        line.extend(failures.first().map(|it| format!("\n{:16}{}", "", it.summary)));
         driver.record(found.outcomes);
         driver.save(source)?;
-        let count = words::format_count(found.clusters, "simulated cluster");
-        output::note(&format!("{word:<15} in-process search: {count}"));
+        output::note(&line);
     }
     driver.run(source, limits)?;
     driver.retry_inconclusive(source, false)?;

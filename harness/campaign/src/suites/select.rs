@@ -118,10 +118,11 @@ mod tests {
         std::fs::write(&adapter, MINE).unwrap();
         let subject = Subject::from_file(&adapter, folder.path()).unwrap();
         for name in ["smoke", "nightly"] {
-            let mut suite = load(name).unwrap();
+            let suite = load(name).unwrap();
             let limited =
                 Vec::from_iter(suite.cases.iter().filter(|it| !it.spec.limits.is_empty()));
             assert!(!limited.is_empty() && limited.iter().all(|case| case.spec.is_simulated()));
+            let mut suite = crate::suites::definition::load_for_adapter(name).unwrap();
             for_system(&mut suite, &subject).unwrap();
             assert!(suite.cases.iter().all(|case| case.spec.limits.is_empty()));
         }

@@ -16,12 +16,16 @@ pub(crate) struct WatchedWhole {
 }
 
 impl WatchedWhole {
-    /// Checks the next reported change. Each change contains the previous revision of its key, so a
+    /// Checks the next reported change, which `node` has served. Each change contains the previous revision of its key, so a
     /// gap is noticed.
-    pub(crate) fn on_reported(&mut self, event: &ChangeEvent) -> Result<(), InvariantViolation> {
+    pub(crate) fn on_reported(
+        &mut self,
+        node: u64,
+        event: &ChangeEvent,
+    ) -> Result<(), InvariantViolation> {
         let ChangeEvent { revision, key, now, previous } = event;
         ensure(*revision >= self.last, "watched-whole", || {
-            format!("a watch reports revision {revision} after {}", self.last)
+            format!("a watch on node {node} reports revision {revision} after {}", self.last)
         })?;
         self.last = *revision;
         let before = previous.as_ref().map_or(0, |held| held.revision);
@@ -29,8 +33,7 @@ impl WatchedWhole {
         ensure(known.is_none_or(|known| known == before), "watched-whole", || {
             let key = String::from_utf8_lossy(key);
             format!(
-                "a watch reports key {key} at revision {revision} after {}, but it changed at \
-                {before} in between",
+                "a watch on node {node} skips the change of key {key} at revision {before}: it reports {revision} after {}",
                 known.unwrap_or(0)
             )
         })

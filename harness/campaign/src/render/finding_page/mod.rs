@@ -240,7 +240,8 @@ fn settings(info: &RunInfo) -> String {
     let option = |name: &&str| {
         let stored = name.replace('-', "_");
         let value = Some(&info.options[&stored])
-            .filter(|value| !value.is_null() && !info.ignores(&stored))?;
+            // Zero stands for the default of the system.
+            .filter(|value| !value.is_null() && **value != 0 && !info.ignores(&stored))?;
         Some(format!("{name} {}", value.as_str().map_or_else(|| value.to_string(), str::to_owned)))
     };
     let services = info.services_text().map(|services| format!(" ({services})"));

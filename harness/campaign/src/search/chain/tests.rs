@@ -48,7 +48,7 @@ fn sites() -> Sites {
     let roles = [RoleSample { time: 0, nodes: [(platform::NodeId(1), leader)].into() }];
     let source = Source {
         trial: &simulated(),
-        options: [("snapshot-entries".to_owned(), "10000".to_owned())].into(),
+        options: [("snapshot-entries".to_owned(), "0".to_owned())].into(),
         begun: &begun,
         roles: &roles,
         observed: &observed,
@@ -198,7 +198,7 @@ fn a_site_is_left_to_runs_with_the_options_that_it_needs() {
     let sites = sites();
     let purpose = windows(&sites, "sync log", Window::Stall);
     assert!(chain(&store(), &sites, purpose, &mut trial.clone(), 1).attempts.len() > 1);
-    trial.spec.snapshot_entries = Some(20);
+    trial.spec.snapshot_entries = 20;
     assert_eq!(chain(&store(), &sites, purpose, &mut trial, 1).attempts.len(), 1);
 }
 

@@ -132,7 +132,9 @@ impl ResolvedRun {
         if spec.adapter.as_deref().is_some_and(Path::exists) {
             spec.adapter.clone_from(&subject.adapter);
         }
-        spec.snapshot_entries.take_if(|it| *it == adapter_file.default_snapshot_entries());
+        if spec.snapshot_entries == adapter_file.default_snapshot_entries() {
+            spec.snapshot_entries = 0;
+        }
         if adapter_file.has_own_load() && spec.workload == RunSpec::default().workload {
             spec.workload = adapter_file.offered_workloads()[0].name.to_owned();
         }
@@ -240,7 +242,10 @@ impl ResolvedRun {
 
     /// Number of log entries between two snapshots of a node.
     pub fn snapshot_entries(&self) -> u64 {
-        self.spec.snapshot_entries.unwrap_or(self.adapter_file().default_snapshot_entries())
+        match self.spec.snapshot_entries {
+            0 => self.adapter_file().default_snapshot_entries(),
+            given => given,
+        }
     }
 
     /// The effects of the operations of each workload, with those of its required functions spelt out.

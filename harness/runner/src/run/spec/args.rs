@@ -229,9 +229,9 @@ pub struct RunSpec {
     /// Number of Raft groups that share the keys
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=64))]
     pub shards: u16,
-    /// Number of log entries between two snapshots of a node [default: 300 for the store, else 10000]
-    #[arg(long, value_parser = clap::value_parser!(u64).range(1..=1_000_000_000))]
-    pub snapshot_entries: Option<u64>,
+    /// Number of log entries between two snapshots of a node; 0 for 300 in the store, and 10000 in other systems
+    #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u64).range(0..=1_000_000_000))]
+    pub snapshot_entries: u64,
     /// How the store or etcd is set up and used: `plain`, `drawn` (random), or with parameters such as
     /// `sessions=60/200` fixed, where settings with several values differ between nodes and change
     /// at restarts
