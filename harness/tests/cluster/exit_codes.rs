@@ -100,6 +100,9 @@ fn violation_of_the_test_run() {
 
 fn a_node_that_spins() {
     let dir = folder_with("spins");
+    // The real run waits for several recoveries, and must end within the time that a search has for it.
+    let adapter = dir.path().join("mine.toml");
+    fs::write(&adapter, text(&adapter) + "options.recovery-limit = '8s'").expect("it is ours");
     let line = "hunt --adapter=mine.toml --jobs=1 --world=sealed --budget=4s --grace=10s";
     expect(&dir, 1, line, "Without simulation it failed in 1 of");
     assert!(text(&night(&dir, "hunt", "hunt.json").join("findings/1.md")).contains("kill"));

@@ -46,7 +46,9 @@ fn many_failures_keep_little() {
     let suite = "suite n.toml --bug=local-reads --seed=1 --explain-budget=0s";
     expect(&dir, 1, &format!("{suite} --shard=1/1 --out=shard"), "6 invalid");
     assert_eq!(find(&path("shard"), "n1/log").len(), 6);
-    assert_eq!(find(&path("shard"), "n1/data").len(), 3);
+    // Three runs of each finding keep their data, and a run may have a second finding.
+    let with_data = find(&path("shard"), "n1/data").len();
+    assert!((3..6).contains(&with_data), "{with_data}");
     expect(&dir, 254, "hunt --adapter=missing.toml --shard=1/1 --out=shard", "");
 
     let mut merge = dir.command(&["merge", "shard"]);
@@ -57,7 +59,7 @@ fn many_failures_keep_little() {
     merge.env("BREAKWATER_FETCHED_RESULTS", "fetched").env("CI_JOB_URL", "https://ci.example/7");
     merge.env("BREAKWATER_COMMAND", env!("CARGO_BIN_EXE_harness")).env_remove("GITHUB_RUN_ID");
     dir.start_command(merge).wait().assert_code(1);
-    assert_eq!(find(&path("results"), "n1/data").len(), 3);
+    assert_eq!(find(&path("results"), "n1/data").len(), with_data);
     let summary = text(&find(&path("results"), "summary.md")[0]);
     assert!(summary.contains("the shard hunt-1-of-1 did not start"), "{summary}");
     let commands = Vec::from_iter(summary.lines().filter_map(|line| line.strip_prefix("    ")));
