@@ -64,10 +64,14 @@ pub(crate) type Edit<'a> = (&'a str, &'a str, &'a str);
 /// For clusters that never serve.
 const SHORT_START: Edit = (ADAPTER, "[node]\n", "[node]\nstart-timeout = \"8s\"\n");
 
+/// The example's bug shows whenever the primary is slow to answer, so a busy machine would trigger it too.
+const NO_STALE_READS: Edit = (STORE, "key in self.cache:  # BUG: may be stale", "False:");
+
+/// The example of `init` without its bug, and with these edits.
 pub(crate) fn edited_example(edits: &[Edit]) -> TestFolder {
     let dir = TestFolder::new();
     dir.expect_run(0, &["init"]);
-    let mut edits = edits.to_vec();
+    let mut edits = [edits, &[NO_STALE_READS]].concat();
     if edits.iter().any(|(file, ..)| *file == CLIENT) {
         fs::write(dir.path().join(CLIENT), include_str!("plain_client.py"))
             .expect("the folder is ours");
