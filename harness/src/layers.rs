@@ -88,7 +88,7 @@ const INNER: [Inner; 5] = [
             &["corpus", "draw", "preflight", "strategy"],
             &["chain", "coverage", "load", "plan", "sites", "steering", "storms"],
             &["places", "space", "trial"],
-            &["behaviour", "function_coverage", "measured", "scope", "switches"],
+            &["basics", "behaviour", "function_coverage", "measured", "scope", "switches"],
         ],
     },
     Inner {

@@ -245,7 +245,7 @@ impl AcceptRunner<'_> {
             return Ok(());
         }
         let spec = test.spec(None)?.stop_at_crash(false);
-        let request = Request::with_scenario(&spec, String::new(), &self.folder.join("whole"))?;
+        let request = Request::of_steps(&spec, &self.folder.join("whole"))?;
         let run = Pool::new(self.runs, 1).one((), request)?.and_then(|run| run.folder);
         let finding = &mut test.finding;
         for failure in run.iter().flat_map(|run| runner::run::detection::read(run)) {
@@ -287,11 +287,8 @@ impl AcceptRunner<'_> {
             if !ends_by(&spec, spec.is_simulated(), self.deadline) {
                 break;
             }
-            let request = Request::with_scenario(
-                &spec,
-                String::new(),
-                &self.folder.join(format!("experiment-{number}")),
-            )?;
+            let request =
+                Request::of_steps(&spec, &self.folder.join(format!("experiment-{number}")))?;
             let Some(made) = Pool::new(self.runs, 1).one((), request)? else { break };
             if !specimen.record(wanted, &made.evidence(), made.folder.as_deref(), others) {
                 made.remove();

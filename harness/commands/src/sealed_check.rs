@@ -19,6 +19,7 @@ use runner::failure::FaultEffects;
 use runner::run::prepare::subject::Subject;
 use runner::run::records::own_files;
 use runner::run::simulation::repetition;
+use runner::run::spec::Given;
 use runner::run::{RunSpec, World};
 use runner::usage::{BadUsage, duration};
 
@@ -197,7 +198,7 @@ fn spec(args: &SealedCheckArgs, subject: Option<&Subject>, seed: u64) -> Result<
         .full_log(seed % 2 == 1)
         .leak_clock(args.leak);
     let spec = subject.into_iter().fold(spec, |spec, subject| subject.applied_to(spec));
-    RunSpec::from_words(spec.child_arguments()?.iter().chain(&args.more))
+    Ok(spec.overridden_by(&Given::from_words(&args.more)?))
 }
 
 /// Removes the folder of a pair whose runs were identical.

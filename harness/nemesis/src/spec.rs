@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,12 +11,15 @@ use platform::NodeId;
 use tracer::triggers::{Scope, Trigger};
 
 use crate::aim::{in_service, split_service, with_service};
-use crate::fault::{ClusterShape, Fault, FaultKind};
-use crate::faults::{DELAY, HOLD, LOSS, PARTITION, hold};
+use crate::fault::{ClusterShape, Fault, FaultKind, fault_kind};
+use crate::faults::{DELAY, HOLD, LOSS, PARTITION, hold, storm};
 use crate::faults::{at_moment, exact, named_command, on_same_node, step_variants};
 
+const EVENTS_HINT: &str = "hint: see docs/reference/faults.md#faults-at-events";
 /// The longest delay. The probe of a delay waits for as long.
 const DELAY_MAX: Duration = Duration::from_secs(10);
+/// The failover times that a storm may be given.
+const FAILOVERS: RangeInclusive<Duration> = Duration::from_millis(10)..=Duration::from_secs(60);
 /// The role of a random node other than the leader. Every kind that can name a node has it.
 pub(crate) const FOLLOWER: &str = "follower";
 /// The roles that all faults of whole nodes have.
@@ -50,12 +54,15 @@ pub enum Target {
     Event(Trigger),
     /// The link from one node to another.
     Link(NodeId, NodeId),
+    /// Whatever an election storm chooses, in a simulated cluster with this failover time.
+    Storm(Duration),
 }
 
 /// The strength of a link fault.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum Amount {
-    Delay(Duration),
+    /// The shortest and the longest delay.
+    Delay(Duration, Duration),
     LossPercent(f64),
 }
 
@@ -73,7 +80,15 @@ impl FaultSpec {
         let (plain, service) = split_service(variant);
         spec.service = service.map(str::to_owned);
         if Trigger::is_meant(plain) {
-            return Ok(FaultSpec { target: Target::Event(plain.parse()?), ..spec });
+            let trigger = plain.parse().map_err(|reason| format!("{reason}\n{EVENTS_HINT}"))?;
+            return Ok(FaultSpec { target: Target::Event(trigger), ..spec });
+        }
+        if let Some(time) = plain.strip_prefix("storm") {
+            let time = humantime::parse_duration(time.trim_start_matches([',', ' '])).ok();
+            let failover = time.filter(|time| FAILOVERS.contains(time)).ok_or(
+                "a storm needs the failover time of the system, of 10ms to 60s\nhint: hold storm, 1s",
+            )?;
+            return Ok(FaultSpec { target: Target::Storm(failover), ..spec });
         }
         let mut groups = vec![Vec::new()];
         for part in plain.replace('|', " | ").split(',') {
@@ -107,7 +122,16 @@ impl FaultSpec {
         Ok(spec)
     }
 
-    fn new(kind: &'static FaultKind, target: Target) -> FaultSpec {
+    /// Like [`FaultSpec::parse`], for the kind with this name.
+    ///
+    /// # Errors
+    /// Fails with the mistake, in words.
+    pub fn named(kind: &str, variant: Option<&str>) -> Result<FaultSpec, String> {
+        FaultSpec::parse(fault_kind(kind).map_err(|error| error.to_string())?, variant)
+    }
+
+    /// A fault without parameters.
+    pub fn new(kind: &'static FaultKind, target: Target) -> FaultSpec {
         FaultSpec { kind, target, parameters: Vec::new(), amount: None, service: None }
     }
 
@@ -122,6 +146,7 @@ impl FaultSpec {
             Target::Nodes(groups) => Vec::from_iter(groups.iter().map(names)).join(" | "),
             Target::Link(from, to) => format!("{from} to {to}"),
             Target::Event(trigger) => trigger.to_string(),
+            Target::Storm(failover) => format!("storm, {}ms", failover.as_millis()),
         };
         let mut parts = vec![target];
         parts.extend(self.parameters.iter().cloned());
@@ -133,6 +158,14 @@ impl FaultSpec {
     pub fn trigger(&self) -> Option<&Trigger> {
         match &self.target {
             Target::Event(trigger) => Some(trigger),
+            _ => None,
+        }
+    }
+
+    /// The failover time of the fault, if it is an election storm.
+    pub fn storm(&self) -> Option<Duration> {
+        match self.target {
+            Target::Storm(failover) => Some(failover),
             _ => None,
         }
     }
@@ -158,6 +191,8 @@ impl FaultSpec {
                     _ => "one",
                 },
             ),
+            Target::Storm(_) if *self.kind == HOLD => FaultSpec::on_role(self.kind, "from leader"),
+            Target::Storm(_) => FaultSpec::on_role(self.kind, "one"),
             Target::Same => FaultSpec { target: Target::Role("one".to_owned()), ..self.clone() },
             _ => self.clone(),
         }
@@ -176,6 +211,7 @@ impl FaultSpec {
                 FaultSpec::new(kind, Target::Event(trigger))
             }
             Target::Nodes(groups) => FaultSpec::new(kind, Target::Nodes(groups[..1].to_vec())),
+            Target::Storm(_) if kind.forgets => FaultSpec::new(kind, self.target.clone()),
             Target::Role(role) if role == FOLLOWER => FaultSpec::new(kind, self.target.clone()),
             Target::Role(role) if NODE_ROLES.contains(&role.as_str()) => {
                 FaultSpec::on_role(kind, role)
@@ -214,12 +250,16 @@ impl FaultSpec {
                 let variants = (kind.variants)(cluster);
                 variants.get((random % variants.len().max(1) as u64) as usize).cloned()
             }
-            Target::Event(_) => at_moment(kind, &text, cluster.nodes),
+            Target::Event(trigger) => {
+                let fault = at_moment(kind, trigger, cluster.nodes);
+                return fault.map_err(|reason| format!("{reason}\n{EVENTS_HINT}"));
+            }
             Target::Same => on_same_node(kind, &text, cluster)
                 .or_else(|| on_same_node(kind, &format!("{text}, both"), cluster)),
             Target::Link(from, to) => {
                 return hold::on_link((*from, *to), &self.parameters, cluster);
             }
+            Target::Storm(failover) => return storm::storm(self, *failover, cluster),
             Target::Nodes(groups) => return exact::on_nodes(self, groups, cluster),
             Target::Role(role) => match self.listed_variant(role, cluster) {
                 Some(fault) if self.amount.is_some() => Some(exact::wrap(self, fault)),
@@ -257,8 +297,19 @@ impl FaultSpec {
     }
 }
 
+// An amount is never NaN.
+impl Eq for FaultSpec {}
+
+/// The form of `--faults`, such as `kill leader`.
+impl fmt::Display for FaultSpec {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(self.kind.name)?;
+        self.variant().iter().try_for_each(|variant| write!(formatter, " {variant}"))
+    }
+}
+
 /// The variants of a kind, for an error message.
-pub fn known_variants(kind: &FaultKind, cluster: ClusterShape) -> String {
+fn known_variants(kind: &FaultKind, cluster: ClusterShape) -> String {
     let variants = step_variants(kind, cluster);
     let mut known = Vec::from_iter(variants.iter().map(|fault| format!("{:?}", fault.variant())));
     known.dedup();
@@ -296,12 +347,16 @@ impl Amount {
         if !word.starts_with(|first: char| first.is_ascii_digit()) {
             Ok(None)
         } else if *kind == DELAY {
-            let allowed = Duration::from_millis(1)..=DELAY_MAX;
-            let delay =
-                humantime::parse_duration(word).ok().filter(|delay| allowed.contains(delay));
-            let delay = delay
-                .ok_or_else(|| format!("{word:?} is not a delay such as 200ms, of 1ms to 10s"))?;
-            Ok(Some(Amount::Delay(Duration::from_millis(delay.as_millis() as u64))))
+            let (least, most) = word.split_once("..").unwrap_or((word, word));
+            let millis = |text| Some(humantime::parse_duration(text).ok()?.as_millis());
+            let range = millis(least).zip(millis(most));
+            let (least, most) = range
+                .filter(|(least, most)| least <= most && (1..=DELAY_MAX.as_millis()).contains(most))
+                .ok_or_else(|| {
+                    format!("{word:?} is not a delay such as 200ms or 0ms..80ms, of 1ms to 10s")
+                })?;
+            let [least, most] = [least, most].map(|time| Duration::from_millis(time as u64));
+            Ok(Some(Amount::Delay(least, most)))
         } else if *kind == LOSS {
             let percent = word.strip_suffix('%').and_then(|number| number.parse().ok());
             let percent = percent.filter(|percent| (0.1..=100.0).contains(percent));
@@ -318,7 +373,12 @@ impl Amount {
 impl fmt::Display for Amount {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Amount::Delay(delay) => write!(formatter, "{}ms", delay.as_millis()),
+            Amount::Delay(least, most) if least == most => {
+                write!(formatter, "{}ms", most.as_millis())
+            }
+            Amount::Delay(least, most) => {
+                write!(formatter, "{}ms..{}ms", least.as_millis(), most.as_millis())
+            }
             Amount::LossPercent(percent) => write!(formatter, "{percent}%"),
         }
     }
@@ -327,7 +387,7 @@ impl fmt::Display for Amount {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fault::{FAULTS, fault_kind};
+    use crate::fault::FAULTS;
 
     const THREE: ClusterShape = ClusterShape { nodes: 3, keep_quorum: false };
 
@@ -358,6 +418,8 @@ mod tests {
             ("partition n1, incoming", "n1, incoming"),
             ("partition leader", "leader, both"),
             ("delay 200ms", "all, 200ms"),
+            ("delay 0s..80ms", "all, 0ms..80ms"),
+            ("hold storm 1s", "storm, 1000ms"),
             ("delay 1.5s n2", "n2, 1500ms"),
             ("loss to leader 20%", "to leader, 20%"),
             ("kill n2, in db", "n2, in db"),
@@ -380,6 +442,9 @@ mod tests {
             ("partition n1 |", "has no node"),
             ("partition n1 n2 n3", "cuts nothing"),
             ("delay 200", "not a delay"),
+            ("delay 2s..1s", "not a delay"),
+            ("hold storm", "needs the failover time"),
+            ("pause storm, 1s", "only hold, kill and power-loss"),
             ("loss 120%", "not a percentage"),
             ("kill follower, torn", "\"follower, torn\""),
             ("client-pause n1", "cannot name nodes"),

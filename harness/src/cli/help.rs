@@ -121,7 +121,19 @@ const RUN_OPTIONS: &[Group] = &[
     Group {
         heading: "Mostly set by `hunt`",
         common: &[],
-        further: &["near", "bursts", "vary_load", "episodes", "await_recovery", "first_start"],
+        further: &[
+            "near",
+            "bursts",
+            "vary_load",
+            "episodes",
+            "await_recovery",
+            "first_start",
+            "paced",
+            "spares",
+            "stop_at_crash",
+            "election_limit",
+            "role_interval",
+        ],
     },
 ];
 

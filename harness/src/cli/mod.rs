@@ -5,7 +5,7 @@ mod help;
 mod reference;
 mod subcommand;
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::panic::AssertUnwindSafe;
 
 use campaign::executor::pool::NoResultsError;
@@ -15,7 +15,7 @@ use platform::output;
 use report::exit_code::Exit;
 use runner::run::RunSpec;
 use runner::run::prepare::moved;
-use runner::run::spec::adapter_options;
+use runner::run::spec::{Given, RUN_FROM_JSON};
 use runner::usage::BadUsage;
 
 use self::subcommand::Subcommand;
@@ -46,15 +46,29 @@ pub(crate) fn command() -> clap::Command {
     help::lay_out_program(CommandLine::command())
 }
 
-fn parse(arguments: Vec<OsString>) -> Result<Subcommand, clap::Error> {
+fn parse(arguments: Vec<OsString>) -> Result<(Subcommand, Option<Given>), clap::Error> {
     let matches = help::with_grouped_commands(command()).try_get_matches_from(arguments)?;
     let CommandLine { subcommand, run } = CommandLine::from_arg_matches(&matches)?;
-    let mut subcommand = subcommand.unwrap_or(Subcommand::Run(Box::new(run)));
-    if let Subcommand::Run(spec) = &mut subcommand {
-        let source = matches.subcommand_matches("run").unwrap_or(&matches).value_source("rate");
-        spec.lacks_rate = source == Some(clap::parser::ValueSource::DefaultValue);
-    }
-    Ok(subcommand)
+    let subcommand = subcommand.unwrap_or(Subcommand::Run(Box::new(run)));
+    let of_run = matches.subcommand_matches("run").unwrap_or(&matches);
+    let given = matches!(subcommand, Subcommand::Run(_)).then(|| Given::from_matches(of_run));
+    Ok((subcommand, given.transpose()?))
+}
+
+/// Makes the run of a command line, with the options of the files that it names.
+fn run_given(mut given: Given) -> anyhow::Result<i32> {
+    moved::use_own_adapter_file(&mut given);
+    let (spec, has_rate) = given.merged()?;
+    Subcommand::Run(Box::new(RunSpec { lacks_rate: !has_rate, ..spec })).perform()
+}
+
+/// Makes the run that a parent process has given.
+fn run_from_json(out: &OsStr, file: Option<&OsString>) -> anyhow::Result<i32> {
+    let spec = match file {
+        Some(file) => RunSpec::from_json(std::fs::File::open(file)?)?,
+        None => RunSpec::from_json(std::io::stdin())?,
+    };
+    Subcommand::Run(Box::new(spec.out(out))).perform()
 }
 
 /// Runs the command line and returns the exit code of the process.
@@ -70,14 +84,16 @@ pub fn main() -> i32 {
     if std::env::args_os().next().is_some_and(|called| called == "server") {
         return server::cli::main();
     }
-    let given = moved::with_own_adapter_file(std::env::args_os().collect());
-    let arguments = match adapter_options::expand(given) {
-        Ok(arguments) => arguments,
-        Err(error) => return reported(&runner::usage::bad_usage(error)),
-    };
+    let arguments = Vec::from_iter(std::env::args_os());
+    if let [_, first, out, file @ ..] = &arguments[..]
+        && first == RUN_FROM_JSON
+    {
+        return guarded(|| run_from_json(out, file.first()));
+    }
     match parse(arguments) {
-        Ok(node) if node.is_node() => node.perform().unwrap_or_else(|error| reported(&error)),
-        Ok(subcommand) => guarded(|| subcommand.perform()),
+        Ok((node, _)) if node.is_node() => node.perform().unwrap_or_else(|error| reported(&error)),
+        Ok((_, Some(given))) => guarded(|| run_given(given)),
+        Ok((subcommand, None)) => guarded(|| subcommand.perform()),
         Err(error) => {
             let _ = error.print();
             match error.kind() {
@@ -119,7 +135,7 @@ mod tests {
     #[test]
     fn partial_compares_only_the_given_adapter_files_unless_systems_are_named() {
         let systems = |line: &str| match parse(line.split(' ').map(Into::into).collect()) {
-            Ok(Subcommand::Partial(spec)) => spec.systems.len(),
+            Ok((Subcommand::Partial(spec), _)) => spec.systems.len(),
             other => panic!("{other:?}"),
         };
         assert_eq!(systems("harness partial --adapter a"), 0);

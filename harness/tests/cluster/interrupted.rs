@@ -135,7 +135,7 @@ fn a_search_ends_although_a_run_hangs() {
     let mut search = dir.start(&arguments);
     let is_run = |pid: &Pid| {
         let command = std::fs::read_to_string(format!("/proc/{pid}/cmdline"));
-        command.is_ok_and(|it| it.contains("--workload=") && !it.contains("--control="))
+        command.is_ok_and(|it| it.contains("/runs/0001-"))
     };
     let run = || witness::children(search.pid()).into_iter().find(is_run);
     witness::eventually("a run has started", || run().is_some());

@@ -59,7 +59,7 @@ pub use api::node_data::NodeData;
 pub use api::options::{Branch, NodeGroup, OwnTmp, PrepareTmp, Setup, WorldOptions};
 pub use api::outcome::{Ended, Outcome, Refused, Spin};
 pub use api::places::{CALLS, IMAGES, NODES, OUTPUT, ROOT, RUN, TEMPORARY, address, is_of_host};
-pub use api::{events, functions, halt, requests, triggers};
+pub use api::{events, functions, halt, requests, storms, triggers};
 #[cfg(target_arch = "x86_64")]
 pub use enclosure::restored::restore;
 pub use record::compare::{Difference, compare, differ_only_in_memory_maps};

@@ -86,13 +86,9 @@ enum Variant {
     NoEpisodes,
     NoWindows,
     NoStorms,
-    NoNewLeaders,
     NoRestarts,
-    #[value(hide = true)]
-    NoHolds,
-    NoLatency,
     NoFiveNodes,
-    NoContests,
+    NoBacklog,
 }
 
 impl Variant {

@@ -73,14 +73,14 @@ fn effort<'a>(
 #[cfg(test)]
 #[test]
 fn a_technique_is_charged_with_the_time_of_its_runs_until_the_first_finding() {
-    use Technique::{Latency, Storms};
+    use Technique::{Restarts, Storms};
     let run = |cpu_seconds, techniques: &[Technique]| Observation {
         cpu_seconds,
         techniques: techniques.iter().copied().collect(),
         ..Observation::default()
     };
-    let runs = [run(5.0, &[]), run(7.0, &[Storms]), run(10.0, &[Storms, Latency]), run(30.0, &[])];
+    let runs = [run(5.0, &[]), run(7.0, &[Storms]), run(10.0, &[Storms, Restarts]), run(30.0, &[])];
     let text = render(&[Attempt::new("late", &runs, Some(10.0)), Attempt::new("no", &runs, None)]);
     assert!(text.contains("| storms | 10 (1) | over 30 (0) | late |"), "{text}");
-    assert!(text.contains("| latency | 6 (1) | over 4 (0) | late |"), "{text}");
+    assert!(text.contains("| restarts | 6 (1) | over 4 (0) | late |"), "{text}");
 }

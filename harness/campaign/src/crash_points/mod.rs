@@ -18,6 +18,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
 use clap::{Args, ValueEnum};
+use nemesis::spec::FaultSpec;
 use platform::output;
 use record::program;
 use report::exit_code::{Exit, Tally};
@@ -137,8 +138,8 @@ impl Search {
         let mut spec = self.spec.clone().step(Step {
             at: START,
             length: self.length,
-            fault: self.fault.to_owned(),
-            variant: Some(moment.to_string()),
+            fault: FaultSpec::named(self.fault, Some(&moment.to_string()))
+                .map_err(io::Error::other)?,
             // Each moment tears writes in its own way.
             seed: Some(StepSeed(moment.number)),
         });

@@ -5,8 +5,8 @@
 //! the signal once. If this process is killed, its children are killed too.
 
 use std::cell::Cell;
-use std::ffi::OsString;
-use std::io;
+use std::fs::File;
+use std::io::{self, Seek, Write};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::PathBuf;
 use std::process::{Child, Command, ExitStatus, Stdio};
@@ -14,6 +14,7 @@ use std::ptr;
 use std::time::Instant;
 
 use nix::errno::Errno;
+use nix::sys::memfd::{MFdFlags, memfd_create};
 use nix::sys::prctl;
 use nix::sys::signal::{SigSet, SigmaskHow, Signal, kill, sigprocmask};
 use nix::sys::time::TimeSpec;
@@ -23,6 +24,7 @@ use report::exit_code::Exit;
 use runner::host;
 use runner::run::command_line;
 use runner::run::process::overtime;
+use runner::run::spec::{RUN_FROM_JSON, RunSpec};
 
 use super::disk_space::DiskGuard;
 
@@ -84,19 +86,23 @@ impl ChildRuns {
         self.is_stopped.get()
     }
 
-    /// Starts this program with `arguments` as a child process. `output`, if given, receives its
+    /// Starts a child process that makes the run `spec`. `output`, if given, receives its
     /// stdout and stderr. The child creates `overtime_file`, if given, while its cluster needs
     /// extra time. `left_to_command` lists the evidence that this command gathers for all its runs.
     pub fn start(
         &self,
-        arguments: impl IntoIterator<Item = OsString>,
+        spec: &RunSpec,
         output: Option<(Stdio, Stdio)>,
         overtime_file: Option<PathBuf>,
         left_to_command: &str,
     ) -> io::Result<Child> {
+        let mut json = File::from(memfd_create("run", MFdFlags::MFD_CLOEXEC)?);
+        json.write_all(&spec.to_json().map_err(io::Error::other)?)?;
+        json.rewind()?;
         let mut command = Command::new(&self.own);
         command
-            .args(arguments)
+            .args([RUN_FROM_JSON.as_ref(), spec.out.as_os_str()])
+            .stdin(json)
             .env(command_line::PROGRAM, command_line::program())
             .env(runner::run::prepare::checklist::LEFT_TO_COMMAND, left_to_command)
             .envs(command_line::embedding_env_var())
@@ -104,7 +110,7 @@ impl ChildRuns {
             .envs(overtime_file.map(|file| (overtime::VARIABLE, file)))
             .process_group(0);
         if let Some((stdout, stderr)) = output {
-            command.stdin(Stdio::null()).stdout(stdout).stderr(stderr);
+            command.stdout(stdout).stderr(stderr);
         }
         // SAFETY: prctl is async-signal-safe.
         unsafe { command.pre_exec(|| Ok(prctl::set_pdeathsig(Signal::SIGKILL)?)) };

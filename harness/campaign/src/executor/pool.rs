@@ -17,9 +17,9 @@ use report::exit_code::Exit;
 use report::recorded_run;
 use report::results::Results;
 use runner::run::RunSpec;
-use runner::run::command_line;
 use runner::run::logs::node_logs;
 use runner::run::records::own_files;
+use runner::run::spec::Repeat;
 use runner::scenario;
 
 use super::child_runs::{ChildRuns, WaitEnd, exit, pass_on};
@@ -45,10 +45,9 @@ pub enum Request {
     /// A run with the options `spec`. Its results, stdout and stderr go into the folder `out`,
     /// which is created.
     InFolder { spec: Box<RunSpec>, out: PathBuf },
-    /// A run with the command line of this process, but another `seed`. The run writes to the
-    /// stdout and stderr of this process. With `is_held`, that output is buffered until the pool
-    /// returns the run.
-    OwnCommand { seed: u64, is_held: bool },
+    /// A run that writes to the stdout and stderr of this process. With `is_held`, that output is
+    /// buffered until the pool returns the run.
+    Shown { spec: Box<RunSpec>, is_held: bool },
 }
 
 impl Request {
@@ -56,15 +55,15 @@ impl Request {
         Request::InFolder { spec: Box::new(spec), out: out.to_owned() }
     }
 
-    /// Like [`Request::new`], but passes the run as a scenario file, which preserves the seeds of
-    /// its steps. See [`through_scenario`].
-    pub fn with_scenario(spec: &RunSpec, about: String, out: &Path) -> io::Result<Request> {
-        Ok(Request::new(through_scenario(spec, about, out)?, out))
+    /// A run that has only the steps of `spec` as its faults. Deletes earlier runs in `out`.
+    pub fn of_steps(spec: &RunSpec, out: &Path) -> io::Result<Request> {
+        own_files::delete_recorded_files(out).map_err(io_error)?;
+        Ok(Request::new(spec.clone().faults("none"), out))
     }
 }
 
-/// Deletes earlier runs in the folder `out`, and writes `spec` there as a scenario file, which preserves the seeds
-/// of the steps. Returns the options that run this file.
+/// Deletes earlier runs in the folder `out`, and writes `spec` there as a scenario file, so that a command can
+/// name the run. Returns the options that run this file.
 pub(crate) fn through_scenario(spec: &RunSpec, about: String, out: &Path) -> io::Result<RunSpec> {
     let created = own_files::delete_recorded_files(out)
         .and_then(|()| own_files::create(out, &[scenario::FILE]));
@@ -255,9 +254,9 @@ impl<'a, T> Pool<'a, T> {
         let mut folder = None;
         let mut held = None;
         let child = match request {
-            Request::InFolder { spec, out } => {
-                let mut arguments = spec.child_arguments().map_err(io::Error::other)?;
-                arguments.extend(["--out".into(), out.clone().into()]);
+            Request::InFolder { mut spec, out } => {
+                spec.repeat = spec.shell_command().map_or(Repeat::Scenario, Repeat::Command);
+                spec.out.clone_from(&out);
                 let names =
                     [STDOUT, STDERR, LATEST, OVERTIME, runner::run::records::KEPT_FILES_POOL];
                 own_files::create(&out, &names).map_err(io_error)?;
@@ -270,15 +269,13 @@ impl<'a, T> Pool<'a, T> {
                 let overtime = std::path::absolute(out.join(OVERTIME))?;
                 folder = Some(out);
                 self.runs.start(
-                    arguments,
+                    &spec,
                     Some((stdout.into(), stderr.into())),
                     self.grants_overtime.then_some(overtime),
                     &[CONTROL, LIMITS].join(","),
                 )?
             }
-            Request::OwnCommand { seed, is_held } => {
-                let mut arguments = command_line::arguments();
-                arguments.extend(["--seed".into(), seed.to_string().into()]);
+            Request::Shown { spec, is_held } => {
                 let mut output = None;
                 if is_held {
                     let file = || memfd_create("output", MFdFlags::MFD_CLOEXEC).map(File::from);
@@ -288,7 +285,7 @@ impl<'a, T> Pool<'a, T> {
                         streams.stderr.try_clone()?.into(),
                     ));
                 }
-                self.runs.start(arguments, output, None, CONTROL)?
+                self.runs.start(&spec, output, None, CONTROL)?
             }
         };
         let began = Instant::now();

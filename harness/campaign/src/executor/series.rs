@@ -5,6 +5,8 @@ use platform::output;
 use report::exit_code::{Exit, Tally};
 use report::terminal::{self, Colour};
 use runner::run::prepare::resolved::ResolvedRun;
+use runner::run::spec::Repeat;
+use runner::run::{RunSpec, command_line};
 use workloads::checker::Verdict;
 
 use super::child_runs::ChildRuns;
@@ -27,7 +29,10 @@ pub fn run(first: &ResolvedRun) -> Result<Tally, RunSeriesError> {
     let runs = ChildRuns::prepare().map_err(RunSeriesError::Start)?;
     let jobs = if first.spec.is_simulated() { cores() } else { 1 };
     let request = |number: u64| {
-        ((), Request::OwnCommand { seed: first.seed.wrapping_add(number), is_held: jobs > 1 })
+        let seed = first.seed.wrapping_add(number);
+        let repeat = Repeat::Command(command_line::repeat_command(seed));
+        let spec = RunSpec { repeat, ..first.spec.clone().seed(seed).runs(1) };
+        ((), Request::Shown { spec: Box::new(spec), is_held: jobs > 1 })
     };
     let mut pool = Pool::new(&runs, jobs);
     let planned = u64::from(first.spec.runs);

@@ -249,7 +249,7 @@ pub(crate) fn begun_steps(spec: &RunSpec, faults: &[FaultRecord]) -> Vec<BegunSt
     let had_turn =
         |(_, step): &(usize, &Step)| step.is_at_event() || last.is_none_or(|last| step.at <= last);
     let begun = spec.steps.iter().enumerate().filter(had_turn).filter_map(|(position, step)| {
-        let trigger = step.trigger();
+        let trigger = step.fault.trigger();
         let time = triggered_at(&spec.steps, position, faults)
             .map(Duration::from_nanos)
             .map(|time| time_in_steps(faults, time));

@@ -83,7 +83,7 @@ impl SeedSweep<'_> {
                 return Ok(None);
             };
             let out = self.folder.join(seed.to_string());
-            Ok(Some(((), Request::with_scenario(&spec.clone().seed(seed), String::new(), &out)?)))
+            Ok(Some(((), Request::of_steps(&spec.clone().seed(seed), &out)?)))
         };
         let mut repeated = SeedSweepResult::default();
         let mut undecided = 0;

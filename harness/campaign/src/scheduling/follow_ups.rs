@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use platform::output;
-use runner::failure::{START, Signature};
+use runner::failure::{Evidence, START, Signature};
 use runner::run::records::own_files;
 use runner::run::{RunSpec, detection};
 
@@ -28,6 +28,8 @@ use crate::outcome::{Explanation, FailureId, GeneratedCase, RunId, RunPurpose, S
 const REAL_RUNS_OF_A_SUSPECT: u32 = 3;
 /// A real run is repeated until it has failed this many times again. A simulated run needs to only once.
 pub const CONFIRMATIONS: u32 = 3;
+/// Maximum number of experiments without faults that are remembered.
+const FAULT_FREE_MAX: usize = 200;
 /// Maximum number of repetitions of one run.
 const REPETITIONS_MAX: u32 = 8;
 
@@ -71,7 +73,9 @@ pub(crate) struct FollowUps {
     open: Vec<OpenIsolation>,
     /// The experiments and real-world checks that were handed out, by the names of their jobs. A
     /// real-world check has no [`NextExperiment`].
-    running: BTreeMap<String, (FailureId, Option<NextExperiment>)>,
+    running: BTreeMap<String, (FailureId, Option<NextExperiment>, RunSpec)>,
+    /// The experiments without faults, which count for every finding that they concern.
+    fault_free: Vec<(RunSpec, Evidence)>,
     /// The runs of which a repetition was handed out and has not ended.
     being_repeated: BTreeSet<RunId>,
     /// The runs that have had their short repetition. Any further repetition has the full length.
@@ -87,6 +91,7 @@ impl FollowUps {
             spaces: BTreeMap::new(),
             open: Vec::new(),
             running: BTreeMap::new(),
+            fault_free: Vec::new(),
             being_repeated: BTreeSet::new(),
             repeated_briefly: BTreeSet::new(),
             number: 0,
@@ -100,7 +105,7 @@ impl FollowUps {
         deadlines: Deadlines,
     ) -> Option<PlannedRun> {
         let is_idle = |finding: &&Finding| {
-            self.running.values().all(|(about, _)| *about != finding.example.id())
+            self.running.values().all(|(about, ..)| *about != finding.example.id())
         };
         let idle = || evaluation.findings.iter().filter(is_idle);
         let fits = |spec: &RunSpec, deadline| ends_by(spec, spec.is_simulated(), deadline);
@@ -154,7 +159,7 @@ impl FollowUps {
         } else {
             RunPurpose::RealWorldCheck(about)
         };
-        self.running.insert(name, (about, experiment));
+        self.running.insert(name, (about, experiment, spec.clone()));
         Some(PlannedRun::new(Job { is_short: spec.is_simulated(), ..job }, purpose))
     }
 
@@ -232,29 +237,41 @@ impl FollowUps {
         if let RunPurpose::Repetition { of, .. } = purpose {
             self.being_repeated.remove(of);
         }
-        let Some((about, Some(experiment))) = self.running.remove(&ended.job.name) else {
+        let Some((about, Some(experiment), spec)) = self.running.remove(&ended.job.name) else {
             return false;
         };
-        self.open.iter_mut().find(|it| it.explanation.about == about).is_some_and(|open| {
-            open.spent += ended.budget_used();
-            open.isolation.record(
-                experiment,
-                &ended.evidence,
-                ended.run.folder.as_deref(),
-                accepted,
-            )
-        })
+        if spec.steps.is_empty() && self.fault_free.len() < FAULT_FREE_MAX {
+            self.fault_free.push((spec.clone(), ended.evidence.clone()));
+        }
+        let (run, folder) = (&ended.evidence, ended.run.folder.as_deref());
+        let mut is_needed = false;
+        for OpenIsolation { explanation, isolation, spent, .. } in &mut self.open {
+            if explanation.about == about {
+                *spent += ended.budget_used();
+                is_needed |= isolation.record(experiment.clone(), run, folder, accepted);
+            } else if self.running.values().any(|(other, ..)| *other == explanation.about) {
+                // The outcome of its running experiment must still fit when it arrives.
+                continue;
+            } else {
+                is_needed |= isolation.adopt(&spec, run, folder, accepted);
+            }
+            isolation.count_fault_free(&self.fault_free, accepted);
+        }
+        is_needed
     }
 
     /// Records the conclusions of the experiments that have ended, and begins those for new findings.
     pub(super) fn update(&mut self, recorder: &mut Recorder) {
-        let findings = &recorder.evaluation.findings;
-        let has_ended = |open: &mut OpenIsolation| {
+        let has_ended = |open: &OpenIsolation, findings: &[Finding]| {
             // A better example may have turned up, such as a simulated run in place of a real one.
             open.isolation.trigger().is_ok()
                 || findings.iter().all(|it| it.example.id() != open.explanation.about)
         };
-        for open in Vec::from_iter(self.open.extract_if(.., has_ended)) {
+        // One at a time, because those that are left may share runs with it.
+        while let Some(position) =
+            self.open.iter().position(|it| has_ended(it, &recorder.evaluation.findings))
+        {
+            let open = self.open.remove(position);
             self.close(open, recorder);
         }
         let mut impossible = Vec::new();
@@ -270,7 +287,8 @@ impl FollowUps {
             let space = self.spaces.get(finding.profile.system.as_str());
             let explanation = explanation.clone();
             match failure.and_then(|failure| Isolation::new(&start, &failure, space?).ok()) {
-                Some(isolation) => {
+                Some(mut isolation) => {
+                    isolation.count_fault_free(&self.fault_free, &recorder.campaign.accepted);
                     let failure = finding.signature().clone();
                     self.open.push(OpenIsolation {
                         explanation,
@@ -301,7 +319,7 @@ impl FollowUps {
     /// Records the smallest run of each unfinished isolation, so that a later command starts from there.
     pub(super) fn finish(&mut self, recorder: &mut Recorder) {
         self.forget_running();
-        for open in std::mem::take(&mut self.open) {
+        while let Some(open) = self.open.pop() {
             self.close(open, recorder);
         }
     }
@@ -326,6 +344,9 @@ impl FollowUps {
 
         for run in isolation
             .failed_runs()
+            .filter(|run| {
+                self.open.iter().all(|it| it.isolation.failed_runs().all(|own| own != *run))
+            })
             .filter_map(|run| relative(&self.root, &run.canonicalize().ok()?))
         {
             if let [RUNS, slot, ..] = Vec::from_iter(run.split('/'))[..]

@@ -12,7 +12,7 @@ use runner::failure::{
     AGREEMENT, ASSERTIONS, COMMANDS, DURABILITY, Evidence, Failure, FaultEffects, HARNESS,
     RECOVERY, START, Signature, TERMS, USAGE, is_limit, title,
 };
-use runner::run::command_line;
+use runner::run::command_line::scenario_command;
 use runner::run::simulation::repetition;
 use runner::run::{RunSpec, combined, detection};
 use workloads::checker::{Verdict, checker};
@@ -229,11 +229,6 @@ fn checked_limits(folder: &Path) -> BTreeMap<String, bool> {
     let has_check =
         |limit: &str| decided.iter().any(|it| it.name.strip_prefix("limit ") == Some(limit));
     limits.iter().filter_map(|it| it.as_str()).map(|it| (it.to_owned(), has_check(it))).collect()
-}
-
-fn scenario_command(folder: &Path) -> String {
-    let scenario = command_line::quoted(folder.join(runner::scenario::FILE).as_os_str());
-    command_line::with_arguments(&[format!("--scenario {scenario}")])
 }
 
 fn portable_scenario_command(folder: &Path, failure: &Signature) -> Option<String> {

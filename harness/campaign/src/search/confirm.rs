@@ -67,7 +67,7 @@ struct Confirmer<'a> {
 pub fn confirm(runs: &ChildRuns, question: &Question<'_>) -> anyhow::Result<Confirmed> {
     let Question { spec, subject, finding, folder, jobs, .. } = question;
     let acted = (1..).zip(&spec.steps).filter(|(number, _)| !finding.idle_steps.contains(number));
-    let kinds = Vec::from_iter(acted.map(|(_, step)| step.fault.as_str()));
+    let kinds = Vec::from_iter(acted.map(|(_, step)| step.kind()));
     let seed = spec.seed.unwrap_or_default();
     let space = Space::around(subject, spec, &kinds)?;
     let is_about_limit = finding.failures.iter().any(|it| is_limit(&it.check));

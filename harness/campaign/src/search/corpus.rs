@@ -14,6 +14,7 @@ use runner::scenario::BegunStep;
 use serde::{Deserialize, Serialize};
 use tracer::events::Observed;
 
+use super::basics::Basic;
 use super::chain::Survey;
 use super::chain::faults::{self, Choice};
 use super::coverage::Coverage;
@@ -58,8 +59,9 @@ pub(super) struct Corpus {
     /// Number of those test cases that had a schedule of episodes, and (below) of those with a long outage.
     pub(super) chains: u64,
     pub(super) outages: u64,
-    /// The kinds of fault that have had a run of their own.
-    pub(super) kinds_tried_alone: BTreeSet<String>,
+    /// The names of the basic runs that were made.
+    #[serde(rename = "kinds_tried_alone")]
+    pub(super) basics: BTreeSet<String>,
     pub(super) survey: Survey,
     /// The statistics of election storms. Not saved, because the binaries may change between commands.
     #[serde(skip)]
@@ -83,7 +85,7 @@ impl Corpus {
         self.coverage.join(other.coverage);
         self.behaviours.extend(other.behaviours);
         self.survey = self.survey.max(other.survey);
-        self.kinds_tried_alone.extend(other.kinds_tried_alone);
+        self.basics.extend(other.basics);
         if other.trials > self.trials {
             self.trials = other.trials;
             self.measured = other.measured;
@@ -109,7 +111,7 @@ impl Corpus {
         let trial = &started.trial;
         self.chains += u64::from(trial.spec.episodes && !started.chain.is_storm);
         self.outages += u64::from(started.chain.has_outage);
-        self.kinds_tried_alone.extend(started.chain.only_kind.map(str::to_owned));
+        self.basics.extend(started.chain.basic.map(Basic::name));
         self.survey = started.chain.survey.unwrap_or(self.survey);
         self.pairs.add_planned(&started.freely_chosen_switches());
         for attempt in &started.chain.attempts {
@@ -191,14 +193,15 @@ impl Corpus {
             switches
                 .iter()
                 .filter(|switch| {
-                    !matches!(switch.kind, Kind::Fault | Kind::Class) || **switch == catch_up
+                    !matches!(switch.kind, Kind::Variant | Kind::Fault | Kind::Class)
+                        || **switch == catch_up
                 })
                 .cloned(),
         );
         let seen = failures.iter().map(|failure| {
             let shown = load::shown_operations(space, &trial.spec, &run.events, failure);
             let seen = Seen::new(failure.signature.clone(), shown, &had);
-            seen.or_trigger(likely_trigger(failure, &begun, shape))
+            seen.or_trigger(likely_trigger(failure, &begun))
         });
         // An operation that was refused may still cause a failure.
         self.steering.add_run(&had, &Vec::from_iter(seen.chain(tolerated)));
@@ -248,15 +251,14 @@ impl Corpus {
     }
 }
 
-/// The fault that has most likely caused a failure: the strongest class of fault in the episode before
-/// the failure, or the last kind of fault there if all were outages.
-fn likely_trigger(failure: &Failure, begun: &[BegunStep], shape: ClusterShape) -> Option<Switch> {
+/// The fault that has most likely caused a failure: the last one of the strongest class in the episode before
+/// the failure.
+fn likely_trigger(failure: &Failure, begun: &[BegunStep]) -> Option<Switch> {
     let end = failure.span.as_ref().map_or(Duration::MAX, |span| Duration::from_nanos(span.end));
     let before = || begun.iter().filter(|it| it.time <= end);
     let last = before().max_by_key(|it| it.time)?;
     let episode = before().filter(|it| it.time + it.step.length + EPISODE_GAP > last.time);
-    let strongest = episode.filter_map(|it| it.step.class()).max()?;
-    Switch::of_class(strongest).or_else(|| Some(Choice::of(&last.step, shape)?.switch()))
+    Some(faults::exact(&episode.max_by_key(|it| (it.step.class(), it.time))?.step))
 }
 
 /// The test case with the random configuration that its run had, because another seed would choose another one.

@@ -10,8 +10,10 @@ use rand::seq::{IndexedRandom, SliceRandom};
 use rand_chacha::ChaCha8Rng;
 use runner::run::spec::{Ending, FinalReads, SpareClients};
 use runner::run::{RunSpec, World, combined};
+use runner::scenario::Step;
 use systems::ReadMode;
 
+use super::basics::{self, Basic};
 use super::chain::faults::{self, Choice};
 use super::chain::{self, Purpose, ScheduleInputs};
 use super::corpus::Corpus;
@@ -19,7 +21,7 @@ use super::load;
 use super::measured::SLOW_FACTOR;
 use super::plan::{Plan, Technique};
 use super::sites::{Sites, Window};
-use super::storms;
+use super::storms::{self, RATE_MIN};
 use super::strategy::Started;
 use super::switches::{Chooser, Kind, Offer, Switch, Switches};
 use crate::outcome::GeneratedCase;
@@ -28,11 +30,6 @@ use crate::outcome::GeneratedCase;
 const LEFT_OUT_MAX: usize = 24;
 /// The share of the runs that leave out the trigger of an accepted finding.
 const WITHOUT_TRIGGER: f64 = 0.75;
-/// Each of these kinds of fault gets one of the first runs for itself, so that the first findings are small.
-const ORDINARY_FAULTS: [&str; 3] = ["partition", "kill", "pause"];
-/// Few systems claim to survive damaged files, so such faults are postponed until every other kind of fault has been
-/// tried, but for at most this many runs.
-const DAMAGE_AFTER_RUNS: u64 = 25;
 /// Maximum number of workloads in a run, and (below) in a run that targets injection points.
 const WORKLOADS_MAX: usize = 4;
 const LEAN_WORKLOADS: usize = 2;
@@ -44,13 +41,14 @@ const OUTAGES: [u64; 6] = [18, 35, 13, 18, 13, 65];
 /// One in this many runs tests a failover limit, beginning with the second run. Below: its number of faults.
 const MINORITY_EVERY: u64 = 4;
 const MINORITY_FAULTS: u32 = 5;
-/// Minimum operations per second. At a lower rate, faults would overlap with no operation.
-const RATE_MIN: f64 = 10.0;
 /// Maximum number of client processes for a run with extra clients. Starting more would take most of its CPU time.
 const SPARED_PROCESSES_MAX: usize = 5;
 /// The operation timeout of a run with many client processes. It outlasts most faults, because each timeout starts a
 /// new process.
 const PROCESS_TIMEOUT: Duration = Duration::from_secs(6);
+
+/// The time between two samples of the roles in the first simulated runs, which measure the failover for storms.
+const FINE_ROLE_INTERVAL: Duration = Duration::from_millis(60);
 
 pub(super) const HEAVY_LOAD: &str = "heavy";
 
@@ -67,6 +65,7 @@ struct Size {
 /// A light load makes faults cheap. Only under a heavy load do queues fill and readers fall behind.
 const LIGHT: Size = Size { length: Duration::from_secs(16), operations: 600.0, is_heavy: false };
 const SHORT: Size = Size { length: Duration::from_secs(8), operations: 300.0, is_heavy: false };
+const TINY: Size = Size { length: Duration::from_secs(5), operations: 200.0, is_heavy: false };
 const HEAVY: Size = Size { length: Duration::from_secs(6), operations: 1_500.0, is_heavy: true };
 const REAL: Size = Size { length: Duration::from_secs(14), operations: 5_000.0, is_heavy: true };
 
@@ -106,6 +105,9 @@ impl<'a> Draw<'a> {
         let mut left_out = Switches::new();
         let mut tried = Switches::new();
         let mut started = without(&left_out);
+        if matches!(purpose, Purpose::Basic(_)) {
+            return started;
+        }
         for trigger in self.accepted_triggers(rng) {
             let other = without(&(&left_out | &trigger));
             if other.trial.spec.episodes == started.trial.spec.episodes {
@@ -117,6 +119,13 @@ impl<'a> Draw<'a> {
             let risks = avoided.iter().filter(|suspects| suspects.is_subset(&started.switches));
             let mut suspects: Vec<&Switch> =
                 risks.flat_map(|suspects| suspects.difference(&tried)).collect();
+            // Only a documented failure is avoided by its class, which is then its whole trigger.
+            suspects.retain(|it| {
+                it.kind != Kind::Class
+                    || avoided
+                        .iter()
+                        .any(|own| own.contains(*it) && own.iter().all(|it| it.kind == Kind::Class))
+            });
             suspects.shuffle(rng);
             let Some(suspect) = suspects.into_iter().min_by_key(|switch| switch.kind).cloned()
             else {
@@ -164,9 +173,20 @@ impl<'a> Draw<'a> {
                     .all(|switch| chooser.allows(&switch))
                 && parent.is_none_or(|parent| parent.kinds().contains(kind))
         });
-        self.postpone_faults(purpose, &mut usable);
+        match purpose {
+            Purpose::Basic(basic) if usable.contains(&basic.kind()) => usable = vec![basic.kind()],
+            Purpose::Storm if !plan.has(Technique::Restarts) => {
+                usable.retain(|kind| FaultClass::of(kind) == Some(FaultClass::Outage));
+            }
+            // Few systems claim to survive damaged files, so they wait for their basic run, which is the last.
+            _ if self.next_basic(&basics::FURTHER).is_some() => {
+                usable.retain(|kind| FaultClass::of(kind) != Some(FaultClass::DamagedFile));
+            }
+            _ => {}
+        }
         let sizes = match purpose {
-            Purpose::OneKind(_) => vec![SHORT.offer(1.0)],
+            Purpose::Basic(_) if world == World::Sealed => vec![TINY.offer(1.0)],
+            Purpose::Basic(_) => vec![SHORT.offer(1.0)],
             _ if self.has_costly_clients() => vec![SHORT.offer(1.0)],
             // Client programs make a heavy load cost about as much as in a simulated run.
             _ if world == World::Real && space.has_client_program() => {
@@ -178,13 +198,13 @@ impl<'a> Draw<'a> {
         };
         let size = chooser.take(&sizes, rng).unwrap_or(LIGHT);
         let failover = match (purpose, corpus.measured.timed_failover()) {
-            (Purpose::Storm(_), Some(timed)) => timed,
+            (Purpose::Storm, Some(timed)) => timed,
             _ if space.nodes(&trial.spec) > 1 => corpus.measured.failover(),
             _ => super::measured::FAILOVER_MIN,
         };
         let start = if world == World::Real { corpus.measured.start() } else { Duration::ZERO };
         let length = match purpose {
-            Purpose::Storm(_) => storms::storm_duration(failover),
+            Purpose::Storm => storms::storm_duration(failover),
             Purpose::Minority(limit) => chain::minority::length(limit) * MINORITY_FAULTS,
             _ => size.length.max((failover + start) * SLOW_FACTOR),
         };
@@ -192,11 +212,20 @@ impl<'a> Draw<'a> {
             let outage =
                 if let Purpose::Outage(outage) = purpose { outage } else { Duration::ZERO };
             self.set_load(&mut trial.spec, Size { length: length.max(outage), ..size });
-            self.add_exposures(&mut trial.spec, &usable, rng);
+            self.add_exposures(&mut trial.spec, &usable, &chooser, rng);
         }
         match purpose {
-            Purpose::Storm(_) => storms::set_times(&mut trial.spec, space, &corpus.measured),
-            Purpose::OneKind(_) => trial.spec.ending = Ending::None,
+            Purpose::Storm => {
+                let has_backlog = plan.has(Technique::Backlog) && rng.random_ratio(1, 6);
+                storms::set_load(&mut trial.spec, space, &corpus.measured, has_backlog);
+            }
+            Purpose::Basic(_) => {
+                trial.spec.ending = Ending::None;
+                let times_failover =
+                    matches!(purpose, Purpose::Basic(Basic::OneKind("partition" | "pause")));
+                trial.spec.role_interval =
+                    (times_failover && world == World::Sealed).then_some(FINE_ROLE_INTERVAL);
+            }
             // Only steady operations prove an outage.
             Purpose::Minority(_) => {
                 trial.spec.bursts = false;
@@ -218,9 +247,15 @@ impl<'a> Draw<'a> {
             upgrades: plan.common.upgrade_to.is_some(),
         };
         let mut chain = chain::draw(&mut trial, &outline, rng);
+        if chain.is_storm {
+            storms::drop_unused_disks(&mut trial, space);
+        }
+        let is_crash = |step: &Step| step.class() >= Some(FaultClass::Restart);
         let techniques = [
             (Technique::Workloads, combined::workload_names(&trial.spec.workload).count() > 1),
             (Technique::Storms, chain.is_storm),
+            (Technique::Restarts, chain.is_storm && trial.spec.steps.iter().any(is_crash)),
+            (Technique::Backlog, chain.is_storm && trial.spec.concurrency > 0),
             (Technique::Windows, !chain.attempts.is_empty()),
             (Technique::FiveNodes, chain.is_storm && space.nodes(&trial.spec) > 3),
         ];
@@ -238,7 +273,7 @@ impl<'a> Draw<'a> {
         switches.extend(chain.has_catch_up.then(|| Choice::CatchUp.switch()));
         let is_aimed = matches!(
             purpose,
-            Purpose::Survey(_) | Purpose::Windows(_) | Purpose::CatchUp | Purpose::Storm(_)
+            Purpose::Survey(_) | Purpose::Windows(_) | Purpose::CatchUp | Purpose::Storm
         );
         Started { trial, chain, switches, is_aimed, ..Started::default() }
     }
@@ -249,28 +284,19 @@ impl<'a> Draw<'a> {
         self.plan.space.adapter_file.has_process_per_client() && self.corpus.measured.is_costly()
     }
 
-    /// Removes the kinds of fault from `usable` that are postponed to later runs.
-    fn postpone_faults(&self, purpose: Purpose<'_>, usable: &mut Vec<&'static str>) {
-        let is_damage = |kind: &str| FaultClass::of(kind) == Some(FaultClass::DamagedFile);
-        let is_untried = |kind: &&'static str| {
-            let choices = [Choice::Plain(kind), Choice::Staged(kind)];
-            !is_damage(kind) && choices.iter().all(|it| self.corpus.pairs.is_untried(&it.switch()))
-        };
-        match purpose {
-            Purpose::OneKind(kind) if usable.contains(&kind) => *usable = vec![kind],
-            _ if self.corpus.trials <= DAMAGE_AFTER_RUNS && usable.iter().any(is_untried) => {
-                usable.retain(|kind| !is_damage(kind));
-            }
-            _ => {}
-        }
-    }
-
     /// The recovery limit for a run. TCP and many systems use exponential backoff, so after an outage of 65 s the next
     /// retry can be 65 s away, and the recovery begins only then.
     fn recovery_limit(&self, spec: &RunSpec) -> Duration {
         let longest_fault = spec.steps.iter().map(|step| step.length).max().unwrap_or_default();
         let after_backoff = Duration::from_secs((longest_fault * 2).as_secs());
         spec.recovery_limit.max(self.corpus.measured.recovery_limit()).max(after_backoff)
+    }
+
+    /// The first of these basic runs that is still missing, unless this run has another task.
+    fn next_basic(&self, runs: &[&[Basic]]) -> Option<Basic> {
+        let is_free = self.unjudged.is_none() && self.parent.is_none();
+        basics::next(runs, &self.plan.space.faults(self.world), &self.corpus.basics)
+            .filter(|_| is_free)
     }
 
     fn sites(&self) -> Option<&'a Sites> {
@@ -291,6 +317,7 @@ impl<'a> Draw<'a> {
         let is_storm_due = self.world == World::Sealed
             && self.parent.is_none()
             && self.plan.has(Technique::Storms)
+            && self.plan.space.faults(self.world).contains(&"hold")
             // The short timeouts of a storm replace its client processes all the time.
             && !self.has_costly_clients()
             && corpus.storms.are_due(&corpus.measured);
@@ -301,18 +328,15 @@ impl<'a> Draw<'a> {
         if let Some(limit) = limit.filter(|_| self.unjudged.is_none()) {
             return Purpose::Minority(limit);
         }
-        let kinds = self.plan.space.faults(self.world);
-        let is_due =
-            |kind: &&str| kinds.contains(kind) && !corpus.kinds_tried_alone.contains(*kind);
-        if let Some(kind) = ORDINARY_FAULTS.into_iter().find(is_due)
-            && self.unjudged.is_none()
-            && self.parent.is_none()
-        {
-            return Purpose::OneKind(kind);
+        if let Some(basic) = self.next_basic(&basics::FIRST) {
+            return Purpose::Basic(basic);
         }
         match self.sites().filter(|_| self.parent.is_none()) {
             _ if self.unjudged.is_some() => Purpose::Verdict,
-            _ if is_storm_due && rng.random_ratio(5, 6) => Purpose::Storm(&self.plan.without),
+            _ if is_storm_due && rng.random_ratio(5, 6) => Purpose::Storm,
+            _ if !measures_failover && let Some(basic) = self.next_basic(&basics::FURTHER) => {
+                Purpose::Basic(basic)
+            }
             _ if is_outage_due && outage < self.length_max => {
                 Purpose::Outage(outage.max(corpus.measured.failover() * 3 / 2))
             }
@@ -342,23 +366,25 @@ impl<'a> Draw<'a> {
             needed: Vec::from_iter(self.unjudged),
             count_max: match purpose {
                 _ if self.unjudged.is_some() || !plan.has(Technique::Workloads) => 1,
-                Purpose::OneKind(_) => 1,
+                Purpose::Basic(_) => 1,
                 _ if self.has_costly_clients() => 1,
                 // Only the clients of a single workload are few enough to have spares.
-                Purpose::Broad | Purpose::Storm(_)
+                Purpose::Broad | Purpose::Storm
                     if space.adapter_file.has_process_per_client() && rng.random_ratio(1, 5) =>
                 {
                     1
                 }
                 Purpose::Survey(_)
                 | Purpose::Windows(_)
-                | Purpose::Storm(_)
+                | Purpose::Storm
                 | Purpose::Minority(_) => LEAN_WORKLOADS,
                 _ => WORKLOADS_MAX,
             },
         };
-        if let Purpose::Windows(first) = purpose {
-            wanted.needed.extend(first.cause.needed_workloads());
+        match purpose {
+            Purpose::Windows(first) => wanted.needed.extend(first.cause.needed_workloads()),
+            Purpose::Basic(Basic::AllNodes(_)) => wanted.needed.extend(load::collection(space)),
+            _ => {}
         }
         chooser
             .chosen
@@ -367,12 +393,13 @@ impl<'a> Draw<'a> {
         // More keys mean more clients on the node that catches up, but processes are costly.
         let has_few_clients = match space.adapter_file.has_process_per_client() {
             true => rng.random_ratio(7, 8) || self.has_costly_clients(),
+            false if matches!(purpose, Purpose::Storm) => true,
             false => rng.random_ratio(1, 3) && !matches!(purpose, Purpose::CatchUp),
         };
         spec.keys = if has_few_clients { 1 } else { 3 };
         spec.vary_load = rng.random_ratio(1, 3)
             && plan.has(Technique::Workloads)
-            && !matches!(purpose, Purpose::OneKind(_) | Purpose::Survey(_) | Purpose::Verdict);
+            && !matches!(purpose, Purpose::Basic(_) | Purpose::Survey(_) | Purpose::Verdict);
         let local_reads = &space.adapter_file.hunt().local_reads;
         if combined::workload_names(&spec.workload)
             .any(|part| local_reads.iter().any(|name| name == part))
@@ -386,17 +413,17 @@ impl<'a> Draw<'a> {
 
         let trial = GeneratedCase::from_spec(space.choose(&spec, chooser, rng), space);
         let options = match purpose {
-            Purpose::OneKind(_) | Purpose::Survey(_) | Purpose::CatchUp => space.first_options(),
+            Purpose::Basic(_) | Purpose::Survey(_) | Purpose::CatchUp => space.first_options(),
             Purpose::Windows(first) => first.cause.options.clone(),
-            Purpose::Storm(_)
+            Purpose::Storm
                 if plan.has(Technique::FiveNodes)
                     && !corpus.storms.needs_few_nodes
                     && corpus.trials.is_multiple_of(3) =>
             {
                 return space.with_most_nodes(trial);
             }
-            Purpose::Storm(_) if rng.random() => space.first_options(),
-            Purpose::Outage(_) | Purpose::Storm(_) | Purpose::Minority(_) => Default::default(),
+            Purpose::Storm if rng.random() => space.first_options(),
+            Purpose::Outage(_) | Purpose::Storm | Purpose::Minority(_) => Default::default(),
             Purpose::Broad | Purpose::Verdict => return trial,
         };
         space.with_options(space.with_fewest_nodes(trial), &options)
@@ -434,14 +461,23 @@ impl<'a> Draw<'a> {
     }
 
     /// Picks options that expose hidden damage, such as replica comparisons, a final crash and extra final reads.
-    fn add_exposures(&self, spec: &mut RunSpec, usable: &[&str], rng: &mut ChaCha8Rng) {
+    fn add_exposures(
+        &self,
+        spec: &mut RunSpec,
+        usable: &[&str],
+        chooser: &Chooser<'_>,
+        rng: &mut ChaCha8Rng,
+    ) {
         spec.compare_every = Some(Duration::from_millis(if rng.random() { 500 } else { 2_000 }));
         if self.unjudged.is_some() {
             return;
         }
+        let may_hit_all = |kind| {
+            usable.contains(&kind) && chooser.allows(&Kind::Variant.named(format!("{kind} all")))
+        };
         let endings = [
-            usable.contains(&"kill").then_some(Ending::Restart),
-            usable.contains(&"power-loss").then_some(Ending::PowerLoss),
+            may_hit_all("kill").then_some(Ending::Restart),
+            may_hit_all("power-loss").then_some(Ending::PowerLoss),
         ];
         let endings = Vec::from_iter(endings.into_iter().flatten());
         spec.ending = endings.choose(rng).copied().filter(|_| rng.random()).unwrap_or(Ending::None);

@@ -192,6 +192,14 @@ fn prefer<T>(items: &mut Vec<T>, is_preferred: impl Fn(&T) -> bool) {
     }
 }
 
+/// A workload of the search that shows every lost write, if there is one.
+pub(super) fn collection(space: &Space) -> Option<&'static str> {
+    let mut offered = space.adapter_file.offered_workloads();
+    offered.retain(|it| space.workloads.contains(&it.name) && feature(it) == COLLECTIONS);
+    prefer(&mut offered, |workload| workload.name == "set");
+    Some(offered.first()?.name)
+}
+
 pub(super) fn workloads_of(space: &Space, spec: &RunSpec) -> Vec<&'static Workload> {
     let mut workloads = space.adapter_file.offered_workloads();
     workloads.retain(|workload| {

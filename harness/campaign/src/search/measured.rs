@@ -10,7 +10,6 @@ use report::operations::pair_events;
 use report::recorded_run::RecordedRun;
 use report::results::RoleSample;
 use report::words;
-use runner::run::watchers::role_watch;
 use runner::run::{RunSpec, World};
 use serde::{Deserialize, Serialize};
 use workloads::history::{Event, EventKind};
@@ -21,6 +20,8 @@ use crate::executor::pool::ChildRun;
 const SAMPLES_MAX: usize = 15;
 /// The failover time that is assumed until one was measured, and the minimum that is ever assumed.
 pub(super) const FAILOVER_MIN: Duration = Duration::from_secs(1);
+/// A failover that seems shorter than this had begun before its fault.
+const TIMED_FAILOVER_MIN: Duration = Duration::from_millis(100);
 /// A system that has no new leader this long after losing its leader is taken to have no automatic failover.
 const FAILOVER_MAX: Duration = Duration::from_secs(30);
 /// A run lasts for at least this many failover times, and a real run for this many cluster start times. The recovery
@@ -47,9 +48,14 @@ impl Samples {
     }
 
     fn median(&self) -> Option<f64> {
+        self.quantile(1, 2)
+    }
+
+    /// The sample that is greater than `part` of `parts` of all samples.
+    fn quantile(&self, part: usize, parts: usize) -> Option<f64> {
         let mut sorted = Vec::from_iter(self.0.iter().copied());
         sorted.sort_by(f64::total_cmp);
-        sorted.get(sorted.len() / 2).copied()
+        sorted.get(sorted.len() * part / parts).copied()
     }
 
     /// The median of samples in seconds, in whole milliseconds.
@@ -257,13 +263,11 @@ impl Measured {
         Duration::from_millis(time.as_millis() as u64)
     }
 
-    /// The measured failover time, which may be below a second; `None` until one was measured. Role sampling sees a new
-    /// leader half an interval late, on average.
+    /// The time of a quick failover, which may be below a second; `None` until one was measured. Split votes and the
+    /// sampling of roles make most failovers look longer.
     pub(super) fn timed_failover(&self) -> Option<Duration> {
-        let seen = self.failovers.or(&self.failovers_after_kills).time()?;
-        let delay = role_watch::INTERVAL / 2;
-        // Faults that are too short depose nobody, so a time within one interval is not reduced.
-        Some(seen.saturating_sub(delay).max(seen.clamp(delay, role_watch::INTERVAL)))
+        let seconds = self.failovers.or(&self.failovers_after_kills).quantile(1, 4)?;
+        Some(Duration::from_millis((seconds * 1e3) as u64).max(TIMED_FAILOVER_MIN))
     }
 
     /// The operations per second that the system serves to one client.

@@ -15,6 +15,7 @@
 //! and a later command can continue from it.
 
 pub mod archive;
+mod basics;
 mod behaviour;
 mod chain;
 mod corpus;

@@ -4,8 +4,11 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use nemesis::FaultClass;
+use nemesis::spec::Target;
 use runner::run::prepare::subject::Subject;
 use runner::run::{RunSpec, World};
+use runner::scenario::Step;
 use serde::{Deserialize, Serialize};
 
 use super::places::Places;
@@ -30,22 +33,12 @@ pub enum Technique {
     Windows,
     /// Runs that keep a cluster between leaders
     Storms,
-    /// In storms: faults at the first steps of a new leader
-    NewLeaders,
-    /// In storms: restarts at once
+    /// In storms: crashes right after a promise
     Restarts,
-    /// Has no effect; earlier releases had this technique
-    Holds,
-    /// In storms: slow links
-    Latency,
     /// In storms: five nodes
     FiveNodes,
-    /// In storms: two candidates of one term
-    Contests,
-    /// In storms: faults of the current leader
-    Leaders,
-    /// In storms: one partition after the other
-    Splits,
+    /// In storms: many clients, whose writes pile up at a leader that is cut off
+    Backlog,
 }
 
 /// The options that all runs of a search have. They override the randomly chosen options.
@@ -69,7 +62,12 @@ impl Common {
         let mut spec =
             self.subject.iter().fold(trial.spec.clone(), |spec, subject| subject.applied_to(spec));
         spec.bug.clone_from(&self.bug);
-        spec.stop_at_crash = self.stops_at_crash;
+        // Only the final reads show what a crash of all nodes has lost.
+        let crashes_all = |step: &Step| {
+            step.fault.target == Target::Role("all".to_owned())
+                && step.class() >= Some(FaultClass::Restart)
+        };
+        spec.stop_at_crash = self.stops_at_crash && !spec.steps.iter().any(crashes_all);
         spec.programs.clone_from(&self.programs);
         // Only a fault restarts a node.
         spec.upgrade_to = self.upgrade_to.clone().filter(|_| !trial.kinds().is_empty());

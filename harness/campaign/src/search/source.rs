@@ -36,7 +36,7 @@ use crate::scheduling::{Deadlines, FollowUps, PlannedRun, RunFeedback, RunSource
 
 /// The search gives up after this many runs in a row in which the harness failed.
 const ERRORS_MAX: u32 = 8;
-/// Experiments and repetitions get the budget divided by this number.
+/// Experiments and repetitions get the budget, and the CPU time so far, divided by this number.
 const PARTS_OF_BUDGET: u32 = 5;
 /// Minimum time between two saves of a search that is no shard.
 const SAVE_INTERVAL: Duration = Duration::from_secs(10);
@@ -248,13 +248,10 @@ impl<'a> Hunt<'a> {
     ) -> Option<PlannedRun> {
         let left = self.left_for_findings();
         let has_enough = self.has_enough(evaluation);
-        let Hunt { state: State { corpus, .. }, search, .. } = self;
         // Runs about findings keep pace with the search, so that an early finding does not delay the next.
-        let earned =
-            self.began.elapsed() * search.plan.places.max_busy_runs() as u32 / PARTS_OF_BUDGET;
-
-        let for_experiments =
-            if has_enough || self.on_findings <= earned { left } else { Duration::ZERO };
+        let has_earned = self.cpu_on_findings * PARTS_OF_BUDGET <= self.cpu();
+        let for_experiments = if has_enough || has_earned { left } else { Duration::ZERO };
+        let Hunt { state: State { corpus, .. }, search, .. } = self;
         let deadlines = Deadlines {
             experiments: end.min(Instant::now() + for_experiments),
             real_world_checks: end,

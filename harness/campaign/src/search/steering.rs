@@ -1,10 +1,12 @@
 //! Keeps a search from seeing the same failure again and again. Pure.
 //!
-//! The suspects of a failure are the switches that all runs with that failure had. A new run with all
-//! suspects mostly leaves out one of them, and keeps the rest, because other defects are often near. If
-//! the failure comes again, that switch is no suspect any more. Prime suspects are avoided whatever the
-//! rest of a run is. If the failure comes without them, it has a second trigger, which is avoided too.
-//! A failure with more than three triggers probably depends on something else.
+//! A failure's prime suspect is usually the exact fault before it, such as `kill leader`, and later runs mostly leave
+//! that fault out. They keep the other faults of its class, because other defects are often near: a store that crashes
+//! when one node restarts may also lose writes when all do. If the failure comes without its prime suspect, it has a
+//! further trigger, which is avoided too.
+//!
+//! A failure with many triggers probably depends on something else. Its suspects are then the switches that all runs
+//! with that failure had, and a new run with all suspects mostly leaves out one of them.
 //!
 //! A documented failure that leaves its run valid is avoided only now and then. Another defect may cause
 //! the same failure without its trigger, and would be excused in every run with that trigger.
@@ -14,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use nemesis::FaultClass;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
-use runner::failure::{RECOVERY, Signature};
+use runner::failure::Signature;
 use serde::{Deserialize, Serialize};
 
 use super::switches::{Kind, Switch, Switches};
@@ -23,12 +25,10 @@ use crate::executor::maps::join_maps;
 /// Maximum number of failures that are remembered. A system may crash with a different message each time.
 const FAILURES_MAX: usize = 200;
 /// Maximum number of triggers that are avoided beside the first trigger of a failure.
-const FURTHER_TRIGGERS_MAX: usize = 2;
+const FURTHER_TRIGGERS_MAX: usize = 5;
 /// The share of the runs that avoid a tolerated failure.
 const TOLERATED_SHARE: f64 = 0.3;
 pub const HARSH_DISKS: &str = "--disk-model=posix";
-const BROKEN_DISKS: [FaultClass; 3] =
-    [FaultClass::DiskFull, FaultClass::DiskError, FaultClass::DamagedFile];
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Known {
@@ -61,22 +61,15 @@ pub(super) struct Seen {
 
 impl Seen {
     /// Picks the prime suspects: the optional operations that the counterexample has `shown`, or else a power loss with
-    /// its options under the harsh disk model, where one lost folder causes many failures. A failed recovery takes
-    /// long, so for it a broken disk is the prime suspect at once.
+    /// its options under the harsh disk model, where one lost folder causes many failures.
     pub(super) fn new(signature: Signature, shown: Switches, had: &Switches) -> Seen {
         let mut of_disks = Switches::from([
             Kind::Class.named(FaultClass::PowerLoss.display_text()),
             Kind::Setting.named(HARSH_DISKS),
         ]);
         of_disks.extend(had.get(&Kind::Setting.named("--first-start=unsynced")).cloned());
-        let broken_disk =
-            BROKEN_DISKS.into_iter().filter_map(Switch::of_class).find(|it| had.contains(it));
-        let prime_suspects = match broken_disk {
-            _ if !shown.is_empty() => shown,
-            _ if of_disks.is_subset(had) => of_disks,
-            Some(class) if signature.check == RECOVERY => [class].into(),
-            _ => Switches::new(),
-        };
+        let needs_disks = shown.is_empty() && of_disks.is_subset(had);
+        let prime_suspects = if needs_disks { of_disks } else { shown };
         Seen { signature, prime_suspects, is_tolerated: false }
     }
 

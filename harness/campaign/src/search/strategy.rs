@@ -49,8 +49,10 @@ pub struct Started {
 impl Started {
     /// The switches that count for pairwise coverage. Dictated switches would push the other runs to unusual choices.
     pub(super) fn freely_chosen_switches(&self) -> Switches {
-        let is_dictated =
-            |kind: Kind| self.is_aimed && matches!(kind, Kind::Setting | Kind::Load | Kind::Fault);
+        let is_dictated = |kind: Kind| {
+            kind == Kind::Variant
+                || self.is_aimed && matches!(kind, Kind::Setting | Kind::Load | Kind::Fault)
+        };
         // The workloads are chosen for their pairs with a catch-up.
         let catch_up = Choice::CatchUp.switch();
         self.switches
@@ -233,6 +235,7 @@ impl Search {
         };
         job.spec.observe =
             (job.spec.is_simulated() && !started.chain.is_storm).then_some(observation);
+        job.spec.is_disposable = true;
         self.started.insert(job.name.clone(), started);
         job
     }

@@ -29,6 +29,8 @@ pub(super) enum Kind {
     Setting,
     /// A light or a heavy load.
     Load,
+    /// One variant of a fault, such as `kill leader`.
+    Variant,
     /// A fault, such as `kill` or `command vacuum`.
     Fault,
     Workload,
@@ -55,7 +57,7 @@ impl Kind {
 
     /// Whether switches of this kind count for pairwise coverage. The other kinds only group such switches.
     fn forms_pairs(self) -> bool {
-        self <= Kind::Fault
+        self <= Kind::Fault && self != Kind::Variant
     }
 }
 

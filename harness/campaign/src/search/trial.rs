@@ -39,7 +39,7 @@ impl GeneratedCase {
 
     /// The kinds of fault of the test case, including those of its steps.
     pub(super) fn kinds(&self) -> BTreeSet<&str> {
-        let of_steps = self.spec.steps.iter().map(|step| step.fault.as_str());
+        let of_steps = self.spec.steps.iter().map(|step| step.kind());
         of_steps.chain(self.faults()).collect()
     }
 

@@ -49,9 +49,6 @@ fn check_common(spec: &RunSpec) -> Result<(), BadUsage> {
                 .map_err(|reason| BadUsage(format!("faults: {name} {variant}: {reason}")))?;
         }
     }
-    for step in &spec.steps {
-        step.spec().map_err(|reason| BadUsage(format!("the step `{step}`: {reason}")))?;
-    }
     let systems = SYSTEMS.iter().map(|entry| entry.name);
     let mut missing = MISSING_SYSTEMS.iter().map(|(name, _)| *name);
     if systems::system(&spec.system).is_none() && !missing.any(|name| name == spec.system) {

@@ -4,7 +4,7 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use nemesis::fault::{FaultKind, fault_kind, is_all, parse_faults};
+use nemesis::fault::{FaultKind, is_all, parse_faults};
 use platform::{FabricChoice, PlatformChoice};
 use runner::run::RunSpec;
 use runner::run::prepare::fit::{missing_fault, omitted_faults};
@@ -152,5 +152,5 @@ fn faults(spec: &RunSpec) -> Vec<&'static FaultKind> {
     let drawn = parse_faults(&spec.faults).ok().filter(|_| spec.scenario.is_none());
     let ending = runner::run::prepare::resolved::ending(spec).ok().flatten();
     let steps = scenario.iter().flat_map(|it| &it.steps).chain(&spec.steps).chain(&ending);
-    drawn.into_iter().flatten().chain(steps.flat_map(|step| fault_kind(&step.fault))).collect()
+    drawn.into_iter().flatten().chain(steps.map(|step| step.fault.kind)).collect()
 }

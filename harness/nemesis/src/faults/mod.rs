@@ -16,6 +16,7 @@
 //! power_loss, disk_full, ... ── on_disks  disks of some nodes ── selector
 //! clock_jump, clock_drift, clock_strobe ── on_clocks   clocks of some nodes ── selector
 //! hold ── background                      late messages on one link
+//! storm                                   many short holds or crashes, which the tracer chooses
 //! exact                                   nodes and amounts that a step names
 //! client_pause                            clients, not nodes
 //! command                                 whatever the adapter's file says
@@ -74,6 +75,7 @@ mod slow_disk;
 mod snapshot;
 mod spread_damage;
 mod state_files;
+pub(crate) mod storm;
 mod stuck_disk;
 mod swizzle;
 #[cfg(test)]
@@ -82,7 +84,7 @@ mod transfer;
 mod wipe;
 
 pub(crate) use at_moment::at_moment;
-pub use at_moment::{Moment, event_triggered_fault, kind_of, parse_trigger};
+pub use at_moment::{event_triggered_fault, kind_of};
 pub use bandwidth::BANDWIDTH;
 pub(crate) use client_pause::CLIENT_PAUSE;
 pub(crate) use clock_drift::CLOCK_DRIFT;
@@ -119,6 +121,7 @@ pub(crate) use same_node::on_same_node;
 pub(crate) use slow::SLOW;
 pub(crate) use slow_disk::SLOW_DISK;
 pub use snapshot::SNAPSHOT;
+pub use storm::STORM_STEPS;
 pub(crate) use stuck_disk::STUCK_DISK;
 pub(crate) use swizzle::SWIZZLE;
 pub use transfer::TRANSFER;

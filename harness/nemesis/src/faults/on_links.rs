@@ -87,7 +87,10 @@ impl<F: LinkFault> Fault for OnLinks<F> {
     ) -> Result<Installed, Skipped> {
         let conditions = match context.amount {
             None => self.fault.draw(rng),
-            Some(Amount::Delay(delay)) => LinkConditions { delay, ..LinkConditions::NONE },
+            Some(Amount::Delay(least, most)) => {
+                let jitter = (most - least) / 2;
+                LinkConditions { delay: least + jitter, jitter, ..LinkConditions::NONE }
+            }
             Some(Amount::LossPercent(percent)) => {
                 LinkConditions { loss: percent / 100.0, ..LinkConditions::NONE }
             }

@@ -9,7 +9,9 @@ fn step(start: u64, stop: u64, text: &str) -> PlannedFault {
     let kind = fault_kind(name).unwrap();
     let cluster = ClusterShape { nodes: 3, keep_quorum: false };
     let listed = (kind.variants)(cluster).into_iter().find(|fault| fault.variant() == variant);
-    let fault = listed.or(on_same_node(kind, variant, cluster)).or(at_moment(kind, variant, 3));
+    let fault = listed
+        .or(on_same_node(kind, variant, cluster))
+        .or(variant.parse().ok().and_then(|it| at_moment(kind, &it, 3).ok()));
     let [start, stop] = [start, stop].map(Duration::from_millis);
     PlannedFault { start, stop, kind, fault: fault.unwrap(), seed: 0 }
 }

@@ -8,7 +8,8 @@ use crate::results::{ABOUT_WORLD, ADAPTER_FILE, RunInfo};
 use crate::words;
 
 /// Options that the harness gives to its own runs, and that its help does not list.
-const HIDDEN_OPTIONS: [&str; 5] = ["full_log", "leak_clock", "branch", "observe", "halt"];
+const HIDDEN_OPTIONS: [&str; 6] =
+    ["disposable", "full_log", "leak_clock", "branch", "observe", "halt"];
 
 pub(crate) fn key_facts(input: &ReportInput<'_>) -> Markup {
     let (run, facts) = (input.run, input.facts);

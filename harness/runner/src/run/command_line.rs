@@ -18,13 +18,13 @@ pub fn embedding_env_var() -> Option<(&'static str, &'static str)> {
 
 static CHOSEN_RATE: OnceLock<f64> = OnceLock::new();
 
-/// Adds the rate that this process has chosen to its [`arguments`], so that a repetition has it too.
+/// Adds the rate that this process has chosen to its [`repeat_command`], so that a repetition has it too.
 pub fn add_rate(rate: f64) {
     CHOSEN_RATE.get_or_init(|| rate);
 }
 
 /// The arguments of this process without `--seed` and `--runs`.
-pub fn arguments() -> Vec<OsString> {
+fn arguments() -> Vec<OsString> {
     let mut arguments = without_seed_and_runs(std::env::args_os().skip(1));
     let rate = CHOSEN_RATE.get().map(|rate| ["--rate".into(), rate.to_string().into()]);
     arguments.extend(rate.into_iter().flatten());
@@ -36,6 +36,12 @@ pub fn repeat_command(seed: u64) -> String {
     let mut words: Vec<String> = arguments().iter().map(|argument| quoted(argument)).collect();
     words.push(format!("--seed {seed}"));
     with_arguments(&words)
+}
+
+/// The shell command that runs the scenario of the run in this folder.
+pub fn scenario_command(folder: &std::path::Path) -> String {
+    let scenario = quoted(folder.join(crate::scenario::FILE).as_os_str());
+    with_arguments(&[format!("--scenario {scenario}")])
 }
 
 /// The shell command that runs this build with these arguments.
@@ -60,7 +66,7 @@ fn without_seed_and_runs(mut given: impl Iterator<Item = OsString>) -> Vec<OsStr
         let text = argument.to_string_lossy();
         if text == "--seed" || text == "--runs" {
             given.next();
-        } else if !["--seed=", "--runs=", "--observe="].iter().any(|name| text.starts_with(name)) {
+        } else if !["--seed=", "--runs="].iter().any(|name| text.starts_with(name)) {
             kept.push(argument);
         }
     }

@@ -73,6 +73,7 @@ use self::records::SETTINGS;
 use self::records::live_run::LiveRun;
 use self::records::run_folder::RunFolder;
 use self::records::{cut_off, own_files, recorded_images, recorded_variables};
+use self::spec::Repeat;
 pub use self::spec::RunSpec;
 pub use self::spec::World;
 use crate::scenario::{self, Scenario};
@@ -299,9 +300,7 @@ async fn conclude(
 /// Writes and prints the results.
 fn publish(options: &ResolvedRun, mut judged: Judged<'_>, run_folder: &RunFolder) -> Finished {
     let folder = run_folder.path();
-    if let Err(error) = files::write_judged(&folder, &judged)
-        .and_then(|_| detection::write(&folder, &judged.results))
-    {
+    if let Err(error) = write_results(&folder, &judged, options.spec.is_disposable) {
         let reason = output::format_error_chain(&error);
         output::note(&format!("error: {reason}"));
         let results = &mut judged.results;
@@ -312,6 +311,24 @@ fn publish(options: &ResolvedRun, mut judged: Judged<'_>, run_folder: &RunFolder
     print_results(options, &judged, run_folder);
     let results = judged.results;
     Finished { exit_code: results.exit_code, results, folder: run_folder.path() }
+}
+
+/// Writes the results and the failures of a run. Nobody reads the pages and metrics of a disposable run without a
+/// failure, and they would take a tenth of its time.
+fn write_results(
+    folder: &Path,
+    judged: &Judged<'_>,
+    is_disposable: bool,
+) -> Result<(), WriteError> {
+    if is_disposable && judged.results.exit() == Exit::Valid {
+        files::write_json(&folder.join("results.json"), &judged.results)?;
+        detection::write(folder, &judged.results)?;
+        if detection::read(folder).is_empty() {
+            return Ok(());
+        }
+    }
+    files::write_judged(folder, judged)?;
+    detection::write(folder, &judged.results)
 }
 
 /// Removes the data of the run from a cluster that the harness does not run.
@@ -477,7 +494,11 @@ fn run_info(
         system: options.system.name.to_owned(),
         nodes: spec.nodes,
         seed: options.seed,
-        command: command_line::repeat_command(options.seed),
+        command: match &spec.repeat {
+            Repeat::Arguments => command_line::repeat_command(options.seed),
+            Repeat::Command(command) => command.clone(),
+            Repeat::Scenario => command_line::scenario_command(&run_folder.path()),
+        },
         platform: platform.to_owned(),
         platform_notes,
         setup: options.setup.as_ref().map(ToString::to_string),

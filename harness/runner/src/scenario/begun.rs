@@ -21,7 +21,7 @@ impl BegunStep {
     pub fn all(steps: &[Step], faults: &[FaultRecord]) -> Vec<BegunStep> {
         let begun = steps.iter().enumerate().filter_map(|(position, step)| {
             let is_own = |fault: &&FaultRecord| {
-                fault.kind == step.fault
+                fault.kind == step.kind()
                     && Duration::from_nanos(fault.planned_time) == step.at + postponement(fault)
                     && fault.parameters.get(record::EVENT).is_none()
             };
@@ -36,12 +36,9 @@ impl BegunStep {
 
     /// A step with the same kind of fault that waits neither for an event nor for another step.
     pub fn timed(&self) -> Step {
-        match self.step.spec() {
-            Ok(fault) if fault.without_trigger() != fault => {
-                Step { at: self.time, seed: None, ..self.step.with_fault(&fault.without_trigger()) }
-            }
-            _ => Step { at: self.time, ..self.step.clone() },
-        }
+        let fault = self.step.fault.without_trigger();
+        let seed = self.step.seed.filter(|_| fault == self.step.fault);
+        Step { at: self.time, length: self.step.length, fault, seed }
     }
 }
 

@@ -133,7 +133,7 @@ impl Scenario {
 
     /// The kinds of fault in the scenario, each once, sorted by name.
     pub fn kinds(&self) -> Vec<&str> {
-        let mut kinds: Vec<&str> = self.steps.iter().map(|step| step.fault.as_str()).collect();
+        let mut kinds: Vec<&str> = self.steps.iter().map(Step::kind).collect();
         kinds.sort_unstable();
         kinds.dedup();
         kinds
@@ -151,8 +151,7 @@ pub(super) mod tests {
         Step {
             at: Duration::from_secs(at),
             length: Duration::from_secs(4),
-            fault: fault.to_owned(),
-            variant: None,
+            fault: nemesis::spec::FaultSpec::named(fault, None).unwrap(),
             seed: Some(StepSeed(u64::MAX)),
         }
     }
@@ -182,7 +181,7 @@ pub(super) mod tests {
              [[step]]\nat = \"3s\"\nfor = \"5s\"\nfault = \"partition\"\nvariant = \"leader\"\n",
         )
         .unwrap();
-        assert_eq!(scenario.steps[0].variant.as_deref(), Some("leader"));
+        assert_eq!(scenario.steps[0].fault.variant().as_deref(), Some("leader"));
         assert_eq!(scenario.steps[1].end(), Duration::from_millis(10_500));
     }
 
@@ -190,6 +189,7 @@ pub(super) mod tests {
     fn what_cannot_be_used_is_said_with_the_place() {
         for (text, part) in [
             ("format = 2", "unknown format 2"),
+            ("format = 1\n[[step]]\nat = '1s'\nfor = '1s'\nfault = 'quake'", "unknown fault"),
             ("format = 1\n[options]\nout = \"x\"", "\"out\" is not allowed"),
             (
                 "format = 1\n[[step]]\nat = \"soon\"\nfor = \"1s\"\nfault = \"kill\"",

@@ -22,7 +22,6 @@
 //! `scenario.toml`, which `replay` repeats and `shrink` reduces.
 
 mod begun;
-mod expand;
 mod file;
 mod identity;
 mod options;
@@ -31,15 +30,13 @@ mod plan;
 mod step;
 
 pub use begun::{BegunStep, time_in_steps};
-pub use expand::expand;
-pub(crate) use expand::scenario_of;
 pub use file::{Scenario, ScenarioError};
 pub use identity::{Damage, Identity, Rate, Symptom};
 pub(crate) use options::{INTERNAL, RETIRED};
 pub use options::{LIMIT, table_arguments};
 pub use options::{Options, of_run};
 pub use order::{possible, sort, with_steps_before};
-pub use plan::{Setting, StepError, planned, steps};
+pub use plan::{Setting, StepError, check_first_step, planned, steps};
 pub use step::triggered_at;
 pub use step::{Step, StepSeed};
 

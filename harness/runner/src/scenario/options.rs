@@ -9,8 +9,9 @@ use serde::{Deserialize, Serialize};
 const NOT_KEPT: [&str; 8] =
     ["faults", "hold", "json", "keep-data", "out", "quiet", "runs", "scenario"];
 
-/// Options with which commands steer the runs that they start.
-pub(crate) const INTERNAL: [&str; 5] = ["full-log", "leak-clock", "branch", "observe", "halt"];
+/// Options with which commands observe the runs that they start.
+pub(crate) const INTERNAL: [&str; 6] =
+    ["disposable", "full-log", "leak-clock", "branch", "observe", "halt"];
 /// Options whose faults the scenario of a run has as steps.
 const IN_STEPS: [&str; 3] = ["ending", "near", "step"];
 

@@ -1,8 +1,6 @@
 //! The order of steps. A step with `same` belongs to the one before it in the list, so the two are
 //! moved and dropped together.
 
-use nemesis::fault::fault_kind;
-
 use super::{Setting, Step, planned};
 
 /// Sorts steps by their start. A step with `same` stays behind the one before it.
@@ -45,8 +43,7 @@ pub fn possible(
     let mut kept = Vec::new();
     let mut has_step_before = false;
     for step in steps {
-        let has_nodes =
-            fault_kind(&step.fault).is_ok_and(|kind| kind.nodes_min <= setting.cluster.nodes);
+        let has_nodes = step.fault.kind.nodes_min <= setting.cluster.nodes;
         let is_wanted = has_nodes && is_allowed(&step) && (has_step_before || !step.names_same());
         kept.push(step);
         has_step_before = is_wanted && planned(&kept, setting).is_ok();

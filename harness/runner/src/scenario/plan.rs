@@ -1,13 +1,11 @@
 //! Converts the steps of a scenario to planned faults, and back.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use nemesis::fault::{ClusterShape, Fault, FaultKind, UnknownFault, fault_kind};
+use nemesis::fault::ClusterShape;
 use nemesis::faults::{HOLD, PARTITION};
-use nemesis::faults::{event_triggered_fault, names_same};
 use nemesis::plan::PlannedFault;
-use nemesis::spec::{FaultSpec, known_variants};
+use nemesis::spec::FaultSpec;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
@@ -17,29 +15,19 @@ use super::step::{Step, StepSeed};
 /// An invalid step.
 #[derive(Debug, thiserror::Error)]
 pub enum StepError {
-    /// The fault is unknown.
-    #[error("step {number}: {source}")]
-    Kind {
+    /// The fault is not possible in this cluster.
+    #[error("step {number}: {reason}")]
+    Fault {
         /// Number of the step, from 1.
         number: usize,
-        /// The error, with the known names.
-        source: UnknownFault,
+        /// The mistake, and perhaps a hint.
+        reason: String,
     },
-    /// The fault has no such variant in a cluster of this size.
+    /// The first step names the node of a step before it.
     #[error(
-        "step {number}: {fault} has no variant {variant:?} in this cluster\n\
-    hint: one of {known}"
+        "the step `{0}`: `same` means the node of the previous step, but this is the first step"
     )]
-    Variant {
-        /// Number of the step, from 1.
-        number: usize,
-        /// The kind.
-        fault: String,
-        /// The requested variant.
-        variant: String,
-        /// The existing variants.
-        known: String,
-    },
+    SameAsNone(String),
     /// The duration of the fault is zero.
     #[error("step {number}: its duration is zero\nhint: set one, such as for = \"5s\"")]
     Empty {
@@ -80,69 +68,60 @@ pub struct Setting {
 /// Plans the faults of these steps, which must be sorted by start time.
 pub fn planned(steps: &[Step], setting: &Setting) -> Result<Vec<PlannedFault>, StepError> {
     let mut rng = ChaCha8Rng::seed_from_u64(setting.seed);
-    let mut faults: Vec<PlannedFault> = Vec::with_capacity(steps.len());
+    check_first_step(steps)?;
+    let mut faults = Vec::with_capacity(steps.len());
     let mut ended = 0;
-    for (number, step) in (1..).zip(steps) {
+    for (position, step) in steps.iter().enumerate() {
+        let number = position + 1;
         // Drawn for each step, needed or not, so that a seed in one step does not affect another.
         let (own, drawn): (u64, u64) = (rng.random(), rng.random());
-        let kind = fault_kind(&step.fault).map_err(|source| StepError::Kind { number, source })?;
-        let overlaps = |other: &PlannedFault| {
-            let has_fixed_time =
-                || event_triggered_fault(other).is_none() && !names_same(&other.fault.variant());
-            other.kind == kind
-                && other.stop > step.at
-                && has_fixed_time()
-                && !are_apart(step, other)
-        };
+        let fault = step.fault.resolve_fault(setting.cluster, drawn);
+        let fault = fault.map_err(|reason| StepError::Fault { number, reason })?;
         if step.length.is_zero() {
             return Err(StepError::Empty { number });
         }
-        let heals_alone = [HOLD, PARTITION].contains(kind);
-        let may_overlap = heals_alone || step.is_at_event() || step.names_same();
         if !step.names_same() {
-            ended += faults[ended..].iter().take_while(|other| other.stop <= step.at).count();
+            ended +=
+                steps[ended..position].iter().take_while(|other| other.end() <= step.at).count();
         }
-        if !may_overlap && faults[ended..].iter().any(overlaps) {
-            return Err(StepError::Overlap { number, fault: step.fault.clone() });
+        if steps[ended..position].iter().any(|other| heal_together(other, step)) {
+            return Err(StepError::Overlap { number, fault: step.kind().to_owned() });
         }
         if step.end() > setting.time_limit {
             let needed = humantime::format_duration(step.end()).to_string();
             return Err(StepError::TooLate { number, needed });
         }
+        let seed = step.seed.map_or(own, |seed| seed.0);
         faults.push(PlannedFault {
             start: step.at,
             stop: step.end(),
-            kind,
-            fault: variant(number, kind, step, setting.cluster, drawn)?,
-            seed: step.seed.map_or(own, |seed| seed.0),
+            kind: step.fault.kind,
+            fault,
+            seed,
         });
     }
     Ok(faults)
 }
 
-fn variant(
-    number: usize,
-    kind: &'static FaultKind,
-    step: &Step,
-    cluster: ClusterShape,
-    drawn: u64,
-) -> Result<Arc<dyn Fault>, StepError> {
-    let fault = step.spec().and_then(|spec| spec.resolve_fault(cluster, drawn)).ok();
-    fault.filter(|_| number > 1 || !step.names_same()).ok_or_else(|| StepError::Variant {
-        number,
-        fault: step.fault.clone(),
-        variant: step.variant.clone().unwrap_or_else(|| "any".to_owned()),
-        known: known_variants(kind, cluster),
-    })
+/// Refuses a list of steps that begins with `same`.
+pub fn check_first_step(steps: &[Step]) -> Result<(), StepError> {
+    let first = steps.first().filter(|step| step.names_same());
+    first.map_or(Ok(()), |step| Err(StepError::SameAsNone(step.to_string())))
 }
 
-/// Whether both steps name their nodes, and have none in common.
-fn are_apart(step: &Step, other: &PlannedFault) -> bool {
-    let nodes =
-        |spec: Result<FaultSpec, String>| spec.map(|spec| spec.named_nodes()).unwrap_or_default();
-    let own = nodes(step.spec());
-    let others = nodes(FaultSpec::parse(other.kind, Some(&other.fault.variant())));
-    !own.is_empty() && !others.is_empty() && own.iter().all(|node| !others.contains(node))
+/// Whether two steps overlap so that the heal of one would end the other.
+fn heal_together(earlier: &Step, later: &Step) -> bool {
+    let has_fixed_time = |step: &Step| !step.is_at_event() && !step.names_same();
+    let are_apart = || {
+        let [own, others] = [earlier, later].map(|step| step.fault.named_nodes());
+        !own.is_empty() && !others.is_empty() && own.iter().all(|node| !others.contains(node))
+    };
+    earlier.kind() == later.kind()
+        && earlier.end() > later.at
+        && ![HOLD, PARTITION].contains(later.fault.kind)
+        && has_fixed_time(earlier)
+        && has_fixed_time(later)
+        && !are_apart()
 }
 
 /// Converts planned faults to steps that repeat them.
@@ -151,8 +130,8 @@ pub fn steps(plan: &[PlannedFault]) -> Vec<Step> {
         .map(|fault| Step {
             at: fault.start,
             length: fault.stop - fault.start,
-            fault: fault.kind.name.to_owned(),
-            variant: Some(fault.fault.variant()),
+            fault: FaultSpec::parse(fault.kind, Some(&fault.fault.variant()))
+                .expect("a fault's own variant is valid"),
             seed: Some(StepSeed(fault.seed)),
         })
         .collect()
@@ -200,9 +179,7 @@ mod tests {
             let error = planned(steps, &setting()).unwrap_err().to_string();
             assert!(error.starts_with("step ") && error.contains(part), "{error}");
         };
-        let named = |variant: &str| Step { variant: Some(variant.to_owned()), ..step(3, "kill") };
-        check(&[step(3, "earthquake")], "unknown fault");
-        check(&[named("sideways")], "hint: one of ");
+        check(&["3s for 1s: kill sideways".parse().unwrap()], "hint: one of ");
         check(&[step(3, "kill"), step(5, "kill")], "step 2: kill begins before");
         check(&[step(118, "kill")], "hint: use --time-limit 2m 2s");
         check(&[Step { length: Duration::ZERO, ..step(3, "kill") }], "duration is zero");

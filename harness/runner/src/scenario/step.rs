@@ -5,30 +5,52 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use nemesis::FaultClass;
-use nemesis::fault::fault_kind;
-use nemesis::spec::FaultSpec;
+use nemesis::spec::{FaultSpec, Target};
 use record::FaultRecord;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use tracer::triggers::Trigger;
+use tracer::triggers::Whose;
 
 /// A fault, with its start and its duration.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(into = "StepTable", try_from = "StepTable")]
 pub struct Step {
-    /// Time from the start of the run to the start of the fault.
-    #[serde(serialize_with = "write_duration", deserialize_with = "read_duration")]
+    /// Time from the start of the run to the start of the fault, or of the wait for its event.
     pub at: Duration,
     /// Duration of the fault.
-    #[serde(rename = "for", serialize_with = "write_duration", deserialize_with = "read_duration")]
     pub length: Duration,
-    /// Name of the kind, as in `--faults`.
-    pub fault: String,
-    /// Name of the variant; drawn if not given.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub variant: Option<String>,
+    /// The kind of fault and its target, which may be an event.
+    pub fault: FaultSpec,
     /// Seed for random choices, such as the affected node; by default the run's.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seed: Option<StepSeed>,
+}
+
+/// A step as a scenario has it.
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct StepTable {
+    #[serde(serialize_with = "write_duration", deserialize_with = "read_duration")]
+    at: Duration,
+    #[serde(rename = "for", serialize_with = "write_duration", deserialize_with = "read_duration")]
+    length: Duration,
+    fault: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    variant: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    seed: Option<StepSeed>,
+}
+
+impl From<Step> for StepTable {
+    fn from(Step { at, length, fault, seed }: Step) -> StepTable {
+        StepTable { at, length, fault: fault.kind.name.to_owned(), variant: fault.variant(), seed }
+    }
+}
+
+impl TryFrom<StepTable> for Step {
+    type Error = String;
+
+    fn try_from(StepTable { at, length, fault, variant, seed }: StepTable) -> Result<Step, String> {
+        Ok(Step { at, length, fault: FaultSpec::named(&fault, variant.as_deref())?, seed })
+    }
 }
 
 impl Step {
@@ -37,41 +59,34 @@ impl Step {
         self.at + self.length
     }
 
-    /// Parses the step's fault. The error describes the mistake in its text.
-    pub fn spec(&self) -> Result<FaultSpec, String> {
-        FaultSpec::parse(
-            fault_kind(&self.fault).map_err(|error| error.to_string())?,
-            self.variant.as_deref(),
-        )
+    /// The name of the kind of fault, as in `--faults`.
+    pub fn kind(&self) -> &'static str {
+        self.fault.kind.name
     }
 
     /// The same step with another fault.
-    pub fn with_fault(&self, fault: &FaultSpec) -> Step {
-        Step { fault: fault.kind.name.to_owned(), variant: fault.variant(), ..self.clone() }
+    pub fn with_fault(&self, fault: FaultSpec) -> Step {
+        Step { fault, ..*self }
     }
 
     pub fn class(&self) -> Option<FaultClass> {
-        FaultClass::of(&self.fault)
-    }
-
-    /// The event at which the step begins, if it waits for an event.
-    pub fn trigger(&self) -> Option<Trigger> {
-        self.spec().ok()?.trigger().cloned()
+        FaultClass::of(self.kind())
     }
 
     /// Whether the step waits for an event from `at` on, and lasts for its length from there.
     pub fn is_at_event(&self) -> bool {
-        self.variant.as_deref().is_some_and(Trigger::is_meant)
+        self.fault.trigger().is_some()
     }
 
     /// Whether the step names the node that the previous step has hit.
     pub fn names_same(&self) -> bool {
-        self.variant.as_deref().is_some_and(nemesis::faults::names_same)
+        self.fault.target == Target::Same
+            || self.fault.trigger().is_some_and(|trigger| trigger.whose == Some(Whose::Same))
     }
 
     /// Whether the step names a node that is known only during the run: `same`, or the leader in a trigger.
     pub fn is_dependent(&self) -> bool {
-        self.names_same() || self.trigger().is_some_and(|trigger| trigger.whose.is_some())
+        self.names_same() || self.fault.trigger().is_some_and(|trigger| trigger.whose.is_some())
     }
 }
 
@@ -79,8 +94,7 @@ impl Step {
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let [at, length] = [self.at, self.length].map(humantime::format_duration);
-        write!(f, "{at} for {length}: {}", self.fault)?;
-        self.variant.iter().try_for_each(|variant| write!(f, " {variant}"))
+        write!(f, "{at} for {length}: {}", self.fault)
     }
 }
 
@@ -93,12 +107,11 @@ impl FromStr for Step {
             .and_then(|(times, fault)| Some((times.split_once(" for ")?, fault)));
         let ((at, length), fault) = parts
             .ok_or("a step is `TIME for TIME: FAULT VARIANT`, such as `3s for 1s: kill leader`")?;
-        let (fault, variant) = fault.split_once(' ').unwrap_or((fault, ""));
+        let (kind, variant) = fault.split_once(' ').unwrap_or((fault, ""));
         Ok(Step {
             at: crate::usage::duration(at)?,
             length: crate::usage::duration(length)?,
-            fault: fault.to_owned(),
-            variant: (!variant.is_empty()).then(|| variant.to_owned()),
+            fault: FaultSpec::named(kind, Some(variant).filter(|it| !it.is_empty()))?,
             seed: None,
         })
     }

@@ -13,4 +13,5 @@ pub(crate) mod options;
 pub(crate) mod outcome;
 pub(crate) mod places;
 pub mod requests;
+pub mod storms;
 pub mod triggers;

@@ -8,6 +8,9 @@ use std::path::PathBuf;
 use disk::{DiskConditions, DiskModel, Unsynced};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
+use crate::storms::Storm;
+use crate::triggers::Effect;
+
 /// Number of the system call. The kernel knows none with this number.
 pub(crate) const CALL: i64 = 24_242;
 /// Largest answer in bytes.
@@ -122,7 +125,14 @@ pub enum Request {
     /// [`Setup::own_machines`](crate::Setup::own_machines).
     LogLengths,
     /// Holds back the data on exactly these links, replacing the previous set. Empty response.
-    Hold(std::collections::BTreeSet<Link>),
+    Hold(BTreeSet<Link>),
+    /// Begins a storm that crashes nodes in this way, or else stalls links. Empty response.
+    BeginStorm(Storm, Option<Effect>),
+    /// Ends the storm that stalls links. Answered by a list of its oldest [`Stall`](crate::storms::Stall)s, which is
+    /// empty once all are fetched.
+    EndStalls,
+    /// Ends the storm that crashes nodes. Answered by the number of its crashes.
+    EndCrashes,
 }
 
 /// The length that the log of a node has reached at some moment.

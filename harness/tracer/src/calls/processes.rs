@@ -225,7 +225,9 @@ impl World {
             for place in places {
                 replace_random::replace(tracee, mapping.start + place)?;
             }
-            throws::patch_unwinder(tracee, &mapping)?;
+            let unwinder = self.unwinders.entry(mapping.key());
+            let unwinder = *unwinder.or_insert_with(|| throws::find_unwinder(mapping.file));
+            throws::patch_unwinder(tracee, &mapping, unwinder)?;
         }
         self.process_of_mut(id)?.armed.note_code();
         Ok(())

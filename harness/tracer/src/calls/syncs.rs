@@ -127,10 +127,14 @@ impl World {
     /// The time at which a sync completes: `u64::MAX` on a stuck disk, `None` if it has completed.
     pub(super) fn sync_due(&mut self, syncing: Syncing) -> Option<u64> {
         let now = self.clock.now;
-        match syncing.end {
+        let due = match syncing.end {
             SyncEnd::At(due) => (due > now).then_some(due),
             SyncEnd::OnDisk(number) => self.disks.get(syncing.node).ok()?.sync_due(number, now),
+        };
+        if let (None, Some(crashes)) = (due, &mut self.network.crashes) {
+            crashes.note_sync(syncing.node);
         }
+        due
     }
 
     /// Lets the caller wait for a sync, after which its call returns `result`.

@@ -3,4 +3,5 @@
 //! The faults that the first program orders directly are in `network`, `disks` and `clock`.
 
 pub(crate) mod observing;
+mod storms;
 pub(crate) mod triggered_faults;

@@ -181,6 +181,17 @@ impl TriggeredFaults {
         Some(index)
     }
 
+    /// Adds a triggered fault whose event has come, and returns its index. `None` if faults have ended, because nobody
+    /// would heal it then.
+    pub(crate) fn add_due(&mut self, fault: Strike, event: Occurrence) -> Option<usize> {
+        if self.has_ended {
+            return None;
+        }
+        let (seen, stage) = (fault.trigger.number, Stage::Due(event, None));
+        self.pending.push(Pending { fault, from: 0, seen, stage, is_held: false, same: None });
+        Some(self.pending.len() - 1)
+    }
+
     /// Whether this triggered fault comes after its event.
     pub(crate) fn is_after(&self, index: usize) -> bool {
         self.pending[index].fault.trigger.is_after

@@ -141,6 +141,9 @@ impl Network {
         }
         let data = packet.data.as_ref().map(|(data, _)| data);
         let arrivals = self.links.schedule_datagram(now, packet.route, data.map_or(0, Vec::len));
+        if packet.data.is_some() {
+            self.note_message(now, packet.route);
+        }
         if let Some((capture, data)) = self.capture.as_mut().zip(data) {
             let ports = (packet.from.port(), packet.to.port());
             capture.record_datagram(now, packet.route, ports, data, arrivals.first().copied());
@@ -158,8 +161,8 @@ impl Network {
     }
 
     pub(super) fn packet_arrives(&mut self, now: u64, number: u64) -> io::Result<()> {
-        if self.packets.get(&number).is_some_and(|packet| self.links.held.contains(&packet.route)) {
-            self.overdue.insert(Event::Packet(number));
+        let route = self.packets.get(&number).map(|packet| packet.route);
+        if route.is_some_and(|route| self.keeps_back(now, route, Event::Packet(number))) {
             return Ok(());
         }
         self.packets.remove(&number).map_or(Ok(()), |packet| self.deliver_packet(now, packet))

@@ -9,6 +9,7 @@ use crate::clock::SECOND;
 use crate::requests::{
     Counters, Link, LinkConditions, Measured, PacketCounters, PacketFaults, Probed, link_key,
 };
+use crate::scheduler::schedule::rng_for;
 
 /// Latency of a link between two nodes, in nanoseconds.
 const LATENCY: std::ops::Range<u64> = 200_000..500_000;
@@ -49,7 +50,9 @@ enum Fate {
 /// The links.
 #[derive(Debug)]
 pub(crate) struct Links {
-    pub(crate) random: ChaCha8Rng,
+    seed: u64,
+    /// Each link has its own random numbers, so that a change on one link does not move the packets of others.
+    random: BTreeMap<Link, ChaCha8Rng>,
     cuts: BTreeSet<Link>,
     /// The cuts of each triggered fault. Probes do not see them, because they check other faults.
     pub(crate) triggered_cuts: BTreeMap<usize, BTreeSet<Link>>,
@@ -65,9 +68,10 @@ pub(crate) struct Links {
 }
 
 impl Links {
-    pub(super) fn new(random: ChaCha8Rng) -> Links {
+    pub(super) fn new(seed: u64) -> Links {
         Links {
-            random,
+            seed,
+            random: BTreeMap::new(),
             cuts: BTreeSet::new(),
             triggered_cuts: BTreeMap::new(),
             held: BTreeSet::new(),
@@ -77,6 +81,16 @@ impl Links {
             packets: PacketCounters::default(),
             sent: BTreeMap::new(),
         }
+    }
+
+    /// Draws all further choices from another seed.
+    pub(crate) fn reseed(&mut self, seed: u64) {
+        self.seed = seed;
+        self.random.clear();
+    }
+
+    fn random(&mut self, link: Link) -> &mut ChaCha8Rng {
+        self.random.entry(link).or_insert_with(|| rng_for(self.seed, &format!("link {link:?}")))
     }
 
     pub(crate) fn cut(&mut self, links: BTreeSet<Link>) {
@@ -120,11 +134,11 @@ impl Links {
         if link.0 == link.1 {
             return LATENCY_WITHIN;
         }
-        let usual = self.random.random_range(LATENCY);
-        let Some(ShapedLink { conditions, .. }) = self.shaped.get(&link_key(link)) else {
+        let usual = self.random(link).random_range(LATENCY);
+        let Some(&ShapedLink { conditions, .. }) = self.shaped.get(&link_key(link)) else {
             return usual;
         };
-        let jitter = self.random.random_range(0..=2 * conditions.jitter);
+        let jitter = self.random(link).random_range(0..=2 * conditions.jitter);
         (usual + conditions.delay + jitter).saturating_sub(conditions.jitter)
     }
 
@@ -136,8 +150,8 @@ impl Links {
         }
     }
 
-    fn happens(&mut self, probability: f64) -> bool {
-        probability > 0.0 && self.random.random_bool(probability.min(1.0))
+    fn happens(&mut self, link: Link, probability: f64) -> bool {
+        probability > 0.0 && self.random(link).random_bool(probability.min(1.0))
     }
 
     /// Draws the fate of a packet that is sent now.
@@ -146,10 +160,10 @@ impl Links {
         let Some(mut shaped) = self.shaped.get(&link_key(link)).copied() else {
             return Fate::Arrives { at, is_held_back: false, is_duplicated: false };
         };
-        if self.happens(shaped.conditions.loss) {
+        if self.happens(link, shaped.conditions.loss) {
             return Fate::Lost;
         }
-        if self.happens(shaped.faults.corruption) {
+        if self.happens(link, shaped.faults.corruption) {
             return Fate::Damaged;
         }
         if let Some(rate) = shaped.conditions.rate {
@@ -157,8 +171,8 @@ impl Links {
             at = at.max(shaped.busy);
             self.shaped.insert(link_key(link), shaped);
         }
-        let is_held_back = self.happens(shaped.faults.reordering);
-        let is_duplicated = self.happens(shaped.faults.duplication);
+        let is_held_back = self.happens(link, shaped.faults.reordering);
+        let is_duplicated = self.happens(link, shaped.faults.duplication);
         Fate::Arrives {
             at: at + if is_held_back { HELD_BACK } else { 0 },
             is_held_back,
@@ -186,7 +200,7 @@ impl Links {
     pub(super) fn schedule_segment(&mut self, now: u64, link: Link, size: usize) -> Option<u64> {
         self.count_message(link, size);
         let resets = self.shaped.get(&link_key(link)).map_or(0.0, |shaped| shaped.faults.resets);
-        if !self.cuts.contains(&link) && self.happens(resets) {
+        if !self.cuts.contains(&link) && self.happens(link, resets) {
             self.counters.shaped += 1;
             self.packets.reset += 1;
             return None;
@@ -228,6 +242,7 @@ impl Links {
         spacing: u64,
     ) -> Measured {
         let before = self.shaped.get(&link_key(link)).copied();
+        let random = self.random(link).clone();
         let mut delays = Vec::new();
         let mut arrivals = Vec::new();
         let mut duplicates = 0;
@@ -243,7 +258,8 @@ impl Links {
                 duplicates += u32::from(is_duplicated);
             }
         }
-        // Probes must not hold up the traffic of the nodes.
+        // Probes must not hold up or move the traffic of the nodes.
+        self.random.insert(link, random);
         self.shaped.extend(before.map(|before| (link_key(link), before)));
         delays.sort_unstable();
         let overtaken = arrivals.windows(2).filter(|pair| pair[0] > pair[1]).count() as u32;

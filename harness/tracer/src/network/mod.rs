@@ -18,6 +18,7 @@ mod opening;
 mod options;
 mod segments;
 mod sockets;
+pub(crate) mod storms;
 mod unix;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -25,8 +26,9 @@ use std::io;
 use std::os::fd::OwnedFd;
 
 use nix::sys::epoll::{Epoll, EpollCreateFlags};
-use rand_chacha::ChaCha8Rng;
 
+use crate::requests::Link;
+use crate::storms::Stall;
 use crate::tracer::tables::Id;
 pub(crate) use capture::Capture;
 use connection::{Connection, Side};
@@ -50,6 +52,11 @@ enum Event {
 pub(crate) struct Network {
     pub(crate) links: Links,
     pub(crate) capture: Option<Capture>,
+    /// The active parts of an election storm.
+    pub(crate) stalls: Option<storms::Stalls>,
+    pub(crate) crashes: Option<storms::Crashes>,
+    /// The stalls of a storm that has ended, until the first program has fetched them.
+    ended_stalls: Vec<Stall>,
     /// For each node, the other node from which something has arrived last.
     pub(crate) last_senders: BTreeMap<u16, u16>,
     /// For each node, the number of its TCP segments that have arrived.
@@ -92,10 +99,13 @@ fn error<T>(errno: i32) -> io::Result<T> {
 }
 
 impl Network {
-    pub(crate) fn new(random: ChaCha8Rng, capture: Option<Capture>) -> io::Result<Network> {
+    pub(crate) fn new(seed: u64, capture: Option<Capture>) -> io::Result<Network> {
         Ok(Network {
-            links: Links::new(random),
+            links: Links::new(seed),
             capture,
+            stalls: None,
+            crashes: None,
+            ended_stalls: Vec::new(),
             last_senders: BTreeMap::new(),
             sent_segments: BTreeMap::new(),
             failed_connections: BTreeMap::new(),
@@ -184,7 +194,39 @@ impl Network {
     /// Keeps the data on exactly these links back, and delivers the data of other links.
     pub(crate) fn hold_links(&mut self, now: u64, links: BTreeSet<(u16, u16)>) {
         self.links.held = links;
+        self.retry_overdue(now);
+    }
+
+    fn retry_overdue(&mut self, now: u64) {
         self.agenda.extend(std::mem::take(&mut self.overdue).into_iter().map(|event| (now, event)));
+    }
+
+    /// Whether a hold or a storm keeps an arrival on this link back. If so, the event happens again later.
+    fn keeps_back(&mut self, now: u64, link: Link, event: Event) -> bool {
+        if !self.links.held.contains(&link) {
+            let stalls = self.stalls.as_mut();
+            let Some(until) = stalls.and_then(|it| it.stalled_until(now, link)) else {
+                return false;
+            };
+            self.agenda.insert((until, event));
+        }
+        self.overdue.insert(event);
+        true
+    }
+
+    /// Shows a message that a program has sent to the storms.
+    fn note_message(&mut self, now: u64, link: Link) {
+        self.crashes.iter_mut().for_each(|crashes| crashes.note_message(now, link));
+        if self.stalls.as_mut().is_some_and(|stalls| stalls.note_message(now, link)) {
+            self.retry_overdue(now);
+        }
+    }
+
+    /// Opens the links that a storm has stalled. Returns the stalls of the storms that have ended.
+    pub(crate) fn end_stalls(&mut self, now: u64) -> &mut Vec<Stall> {
+        self.ended_stalls.extend(self.stalls.take().into_iter().flat_map(|it| it.end(now)));
+        self.retry_overdue(now);
+        &mut self.ended_stalls
     }
 
     pub(crate) fn power_on(&mut self, node: u16) {

@@ -115,11 +115,13 @@ impl Network {
                 return Ok(());
             };
             self.agenda.insert((end.send(due, part), Event::Connection(id)));
-            if let Some(file) = end.file.as_ref().filter(|_| end.is_finished || !end.has_room()) {
-                return Ok(self.watcher.delete(file)?);
+            let blocked = end.file.as_ref().filter(|_| end.is_finished || !end.has_room());
+            let is_blocked = blocked.map(|file| self.watcher.delete(file)).transpose()?.is_some();
+            if size > 0 {
+                self.note_message(now, route);
             }
             // A short read has taken everything.
-            if size < self.buffer.len() && !may_end {
+            if is_blocked || size < self.buffer.len() && !may_end {
                 break;
             }
         }
@@ -158,10 +160,10 @@ impl Network {
             self.agenda.insert((due, Event::Connection(id)));
             return false;
         }
-        if self.links.held.contains(&route) {
-            self.overdue.insert(Event::Connection(id));
+        if self.keeps_back(now, route, Event::Connection(id)) {
             return false;
         }
+        let Some(connection) = self.connections.get_mut(&id) else { return false };
         if !self.links.admit_packet(route, connection.opened) {
             self.hold(now, id, from);
             return false;

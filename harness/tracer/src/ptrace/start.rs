@@ -26,6 +26,25 @@ pub(crate) struct Program {
     pub(crate) log: PathBuf,
 }
 
+impl Program {
+    /// Turns `env NAME=VALUE... /PROGRAM` into that program with those variables. Most nodes start in this way, and a
+    /// traced start of `env` costs as much as that of a small server.
+    pub(crate) fn skip_env(&mut self) {
+        let [name, words @ ..] = &self.arguments[..] else { return };
+        let variables = words.iter().map_while(|word| word.to_str()?.split_once('='));
+        let variables = Vec::from_iter(variables.take_while(|(name, _)| !name.starts_with('-')));
+        let command = &words[variables.len()..];
+        if name != "env" || command.first().is_none_or(|file| !file.as_bytes().starts_with(b"/")) {
+            return;
+        }
+        for (name, value) in variables {
+            self.environment.retain(|(other, _)| other != name);
+            self.environment.push((name.into(), value.into()));
+        }
+        (self.file, self.arguments) = (command[0].clone().into(), command.to_vec());
+    }
+}
+
 /// System calls that depend on nothing and never wait. The tracer sees them in a full log only.
 const UNSEEN: [i64; 14] = [
     libc::SYS_rt_sigaction,
@@ -78,7 +97,8 @@ pub(crate) fn start(
             let entered = machine.map_or(Ok(()), NodeMachine::enter);
             let result = entered.and_then(|()| prepare(&null, output, &program.folder, &filter));
             if result.is_ok() {
-                let _ = nix::unistd::execve(&file, &arguments, &environment);
+                // Like `env`, this runs a script without a first line `#!` in a shell.
+                let _ = nix::unistd::execvpe(&file, &arguments, &environment);
             }
             let error = io::Error::last_os_error();
             let message = format!("cannot execute {}: {error}\n", program.file.display());

@@ -20,14 +20,19 @@ pub(crate) const REPLACED: [u8; 4] = [0x0f, 0x0b, 0x1e, 0xfa];
 
 const UNWINDER: &str = "_Unwind_RaiseException";
 
-/// Replaces the unwinder's ENDBR64 by UD2, if this mapping contains the unwinder.
-pub(crate) fn patch_unwinder(thread: Tracee, mapping: &Mapping<'_>) -> io::Result<()> {
-    if !mapping.file.contains("/libgcc_s") {
-        return Ok(());
-    }
-    let all = functions::read(mapping.file.as_ref()).unwrap_or_default();
-    let unwinder = all.iter().find(|function| function.name == UNWINDER);
-    match unwinder.and_then(|unwinder| mapping.address_of(unwinder.offset)) {
+/// The offset of the unwinder in this file, if the file has it.
+pub(crate) fn find_unwinder(file: &str) -> Option<u64> {
+    let all = file.contains("/libgcc_s").then(|| functions::read(file.as_ref()).ok())??;
+    Some(all.iter().find(|function| function.name == UNWINDER)?.offset)
+}
+
+/// Replaces the unwinder's ENDBR64 by UD2, if this mapping contains the unwinder at this offset.
+pub(crate) fn patch_unwinder(
+    thread: Tracee,
+    mapping: &Mapping<'_>,
+    offset: Option<u64>,
+) -> io::Result<()> {
+    match offset.and_then(|offset| mapping.address_of(offset)) {
         Some(address) if thread.read_code(address) == FIRST => thread.overwrite(address, &REPLACED),
         _ => Ok(()),
     }

@@ -73,10 +73,28 @@ struct NodeSchedule {
     typical_sync: u64,
     /// The earliest time of the next stall, and its length.
     stall: (u64, u64),
+    random: NodeRandom,
+}
+
+/// The random numbers of one node. They are separate for each purpose, so that a run with one fault fewer stays close
+/// to the original run, which lets `shrink` keep a failure.
+struct NodeRandom {
+    turns: ChaCha8Rng,
+    stalls: ChaCha8Rng,
+    syncs: ChaCha8Rng,
+}
+
+impl NodeRandom {
+    fn new(seed: u64, node: u16) -> NodeRandom {
+        let [turns, stalls, syncs] =
+            ["turns", "stalls", "syncs"].map(|it| rng_for(seed, &format!("{it} of node {node}")));
+        NodeRandom { turns, stalls, syncs }
+    }
 }
 
 /// The choices of the scheduler.
 pub(crate) struct Schedule {
+    seed: u64,
     random: ChaCha8Rng,
     processors: u32,
     longest_turn: u32,
@@ -92,13 +110,17 @@ impl Schedule {
             longest_turn: one_of(&mut random, &TURNS),
             stall_gap: one_of(&mut random, &STALL_GAPS),
             nodes: BTreeMap::new(),
+            seed,
             random,
         }
     }
 
     /// Draws all further choices from another seed. The rates of the world stay.
     pub(crate) fn reseed(&mut self, seed: u64) {
-        self.random = rng_for(seed, "schedule");
+        (self.seed, self.random) = (seed, rng_for(seed, "schedule"));
+        for (number, node) in &mut self.nodes {
+            node.random = NodeRandom::new(seed, *number);
+        }
     }
 
     /// The number of processors that programs see.
@@ -112,9 +134,10 @@ impl Schedule {
     }
 
     fn node(&mut self, node: u16) -> &mut NodeSchedule {
-        self.nodes.entry(node).or_insert_with(|| NodeSchedule {
-            typical_sync: spread(&mut self.random, SYNC),
-            stall: (0, spread(&mut self.random, STALL)),
+        self.nodes.entry(node).or_insert_with(|| {
+            let mut random = NodeRandom::new(self.seed, node);
+            let typical_sync = spread(&mut random.syncs, SYNC);
+            NodeSchedule { typical_sync, stall: (0, spread(&mut random.stalls, STALL)), random }
         })
     }
 
@@ -124,14 +147,15 @@ impl Schedule {
         }
         let ends_in_stall = self.node(node).stall.0 <= now;
         let most = if ends_in_stall { TURN_BEFORE_STALL } else { self.longest_turn };
-        Turn::new(self.random.random_range(0..most), ends_in_stall)
+        Turn::new(self.node(node).random.turns.random_range(0..most), ends_in_stall)
     }
 
     /// Begins the stall that is due. Returns the time of its end.
     pub(crate) fn begin_stall(&mut self, node: u16, now: u64) -> u64 {
-        let next = spread(&mut self.random, STALL);
-        let gap = self.random.random_range(0..2 * self.stall_gap * next);
-        let stall = &mut self.node(node).stall;
+        let stall_gap = self.stall_gap;
+        let NodeSchedule { stall, random, .. } = self.node(node);
+        let next = spread(&mut random.stalls, STALL);
+        let gap = random.stalls.random_range(0..2 * stall_gap * next);
         let end = now + stall.1;
         *stall = (end + gap, next);
         end
@@ -139,9 +163,9 @@ impl Schedule {
 
     /// The duration of one sync of a healthy disk.
     pub(crate) fn sync_time(&mut self, node: u16) -> u64 {
-        let typical = self.node(node).typical_sync;
-        let time = self.random.random_range(typical / 2..typical * 3 / 2);
-        if self.random.random_ratio(1, SLOW_SYNC_ODDS) { 10 * time } else { time }
+        let NodeSchedule { typical_sync, random, .. } = self.node(node);
+        let time = random.syncs.random_range(*typical_sync / 2..*typical_sync * 3 / 2);
+        if random.syncs.random_ratio(1, SLOW_SYNC_ODDS) { 10 * time } else { time }
     }
 }
 

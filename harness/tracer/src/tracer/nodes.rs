@@ -75,6 +75,7 @@ impl World {
                 let what = "prepare the machine of a node";
                 let prepared = self.prepare_machine(node, &mut program);
                 prepared.map_err(|source| WorldError::Start { what, source })?;
+                program.skip_env();
                 self.start_node(node, &program)?;
                 serde_json::to_value(self.state(node))
             }
@@ -140,6 +141,11 @@ impl World {
                 self.network.hold_links(now, links);
                 Ok(Value::Null)
             }
+            Request::BeginStorm(storm, crash) => {
+                return Ok(self.begin_storm(&storm, crash).map(|()| Value::Null));
+            }
+            Request::EndStalls => serde_json::to_value(self.end_stalls()),
+            Request::EndCrashes => Ok(self.network.crashes.take().map_or(0, |it| it.count).into()),
             Request::ShapePackets(conditions) => {
                 self.network.set_link_conditions(now, conditions);
                 Ok(Value::Null)

@@ -140,6 +140,8 @@ pub(crate) struct World {
     pub(crate) cache: Cache,
     /// Instructions that draw random numbers, by inode, offset and length of the mapped code.
     pub(crate) random_places: BTreeMap<(u64, u64, u64), Vec<u64>>,
+    /// For the same keys, the offset of the function that throws exceptions.
+    pub(crate) unwinders: BTreeMap<(u64, u64, u64), Option<u64>>,
     /// Programs and libraries that ran.
     pub(crate) code: BTreeSet<String>,
     /// Number of waits at a futex.
@@ -175,7 +177,7 @@ impl World {
         let enclosure = enclosure::enter(&options.folder, setup, schedule.processors() as usize)?;
         let fixed = setup.fixed_places.clone().unwrap_or_default();
         enclosure.enter_own_proc()?;
-        let network = Network::new(rng_for(options.seed, "network"), capture);
+        let network = Network::new(options.seed, capture);
         let relay = Relay::new(options.shows_output, &options.folder);
         let program = Program {
             file: fixed.simulated_path(&options.program),
@@ -211,6 +213,7 @@ impl World {
             files,
             cache,
             random_places: BTreeMap::new(),
+            unwinders: BTreeMap::new(),
             code: BTreeSet::new(),
             futex_waits: 0,
             unix_sockets: BTreeSet::new(),
@@ -291,6 +294,7 @@ impl World {
             {
                 self.reseed(branch.seed);
                 self.triggered_faults.disarm();
+                self.network.crashes = None;
                 self.signal_first_program(libc::SIGUSR1);
             }
             self.halt_if_due()?;
@@ -330,6 +334,7 @@ impl World {
         let has_aio = is_due(self.next_aio_event());
         let has_changed =
             self.network.collect_and_deliver(self.clock.now).map_err(WorldError::Trace)?;
+        self.crash_in_storm()?;
         for node in self.network.take_nodes_with_errors() {
             // Only the tracer knows the error, so it must see the next call at that socket.
             for process in self.processes.values_mut().filter(|process| process.node == node) {
@@ -489,7 +494,7 @@ impl World {
     /// Draws all further choices from another seed.
     fn reseed(&mut self, seed: u64) {
         self.schedule.reseed(seed);
-        self.network.links.random = rng_for(seed, "network");
+        self.network.links.reseed(seed);
         for (number, node) in &mut self.nodes {
             node.random = rng_for(seed, &format!("branch of node {number}"));
         }

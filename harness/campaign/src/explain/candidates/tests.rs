@@ -11,7 +11,7 @@ struct NeedsKinds {
 impl CandidateTest for NeedsKinds {
     fn fails(&mut self, what: &str, candidate: &RunSpec) -> bool {
         self.asked.push(what.to_owned());
-        let has = |kind: &&str| candidate.steps.iter().any(|step| step.fault == *kind);
+        let has = |kind: &&str| candidate.steps.iter().any(|step| step.kind() == *kind);
         self.kinds.iter().all(has) && candidate.nodes >= 3
     }
 }
@@ -20,24 +20,23 @@ fn scenario() -> RunSpec {
     let step = |(position, fault): (u64, &str)| Step {
         at: Duration::from_secs(3 + 9 * position),
         length: Duration::from_secs(4),
-        fault: fault.to_owned(),
-        variant: None,
+        fault: nemesis::spec::FaultSpec::named(fault, None).unwrap(),
         seed: Some(StepSeed(position)),
     };
-    let kinds = ["kill", "pause", "partition", "kill", "clock", "pause"];
+    let kinds = ["kill", "pause", "partition", "kill", "clock-jump", "pause"];
     RunSpec::default().concurrency(15).steps((0..).zip(kinds).map(step).collect())
 }
 
 #[test]
 fn everything_that_is_not_needed_goes() {
-    let mut test = NeedsKinds { kinds: vec!["partition", "clock"], asked: Vec::new() };
+    let mut test = NeedsKinds { kinds: vec!["partition", "clock-jump"], asked: Vec::new() };
     let smallest = minimise(scenario(), &FailureHints::default(), &mut test);
     let steps: Vec<(u64, u64, &str)> = smallest
         .steps
         .iter()
-        .map(|step| (step.at.as_secs(), step.length.as_secs(), step.fault.as_str()))
+        .map(|step| (step.at.as_secs(), step.length.as_secs(), step.kind()))
         .collect();
-    assert_eq!(steps, [(3, 1, "partition"), (7, 1, "clock")]);
+    assert_eq!(steps, [(3, 1, "partition"), (7, 1, "clock-jump")]);
     assert_eq!((smallest.nodes, smallest.keys, smallest.concurrency), (3, 1, 0));
     assert_eq!(smallest.time_limit, Duration::from_secs(13));
     assert!(smallest.rate < 40.0);

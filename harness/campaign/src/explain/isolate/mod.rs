@@ -22,6 +22,7 @@ use runner::failure::{
     CRASH, Evidence, Failure, FaultEffects, FaultsAndSettings, START, Signature, Trigger,
 };
 use runner::run::RunSpec;
+use runner::run::combined::workload_names;
 use runner::run::detection;
 use runner::run::detection::evidence;
 use runner::run::prepare::fit::refusal_reason;
@@ -111,17 +112,14 @@ impl Isolation {
         spec
     }
 
-    /// Records the outcome of an experiment. Returns whether the run reproduced the failure, in
-    /// which case the caller must keep its `folder`.
-    pub fn record(
-        &mut self,
-        NextExperiment(variant): NextExperiment,
+    fn outcome(
+        &self,
         run: &Evidence,
         folder: Option<&Path>,
         accepted: &Accepted,
-    ) -> bool {
+    ) -> ExperimentOutcome {
         let remaining = accepted.unaccepted_failures(run);
-        let attempt = match (self.oracle.classify_run(run), folder) {
+        match (self.oracle.classify_run(run), folder) {
             // An accepted entry suppresses the failure here, so the cause may be the accepted
             // defect.
             (OracleAnswer::Same, _) if !remaining.iter().any(|seen| self.oracle.is_same(seen)) => {
@@ -142,7 +140,54 @@ impl Isolation {
                 ExperimentOutcome::Passed
             }
             _ => ExperimentOutcome::NotReached,
+        }
+    }
+
+    /// Takes an experiment on another finding as the base of all further experiments, if it has this failure with
+    /// fewer steps. The caller must then keep its `folder`.
+    pub(crate) fn adopt(
+        &mut self,
+        spec: &RunSpec,
+        run: &Evidence,
+        folder: Option<&Path>,
+        accepted: &Accepted,
+    ) -> bool {
+        let is_smaller = spec.steps.len() < self.variations.spec.steps.len()
+            && self.variations.has_system_of(spec);
+        let outcome = self.outcome(run, folder, accepted);
+        let next =
+            outcome.failed().filter(|_| is_smaller).and_then(|it| self.restart_from(&it.folder));
+        next.map(|next| *self = next).is_some()
+    }
+
+    /// Counts the experiments without faults that were made for any finding, as far as they could have shown this
+    /// failure, and did not.
+    pub(crate) fn count_fault_free(&mut self, runs: &[(RunSpec, Evidence)], accepted: &Accepted) {
+        let own = &self.variations.spec;
+        let has_passed = |(spec, run): &&(RunSpec, Evidence)| {
+            let has_workload = |name| workload_names(&spec.workload).any(|other| other == name);
+            self.variations.has_system_of(spec)
+                && workload_names(&own.workload).all(has_workload)
+                && spec.rate >= own.rate
+                && self.outcome(run, None, accepted) == ExperimentOutcome::Passed
         };
+        let passed = runs.iter().filter(has_passed).count().min(TRIES);
+        let attempts = self.attempts.entry(RunVariant::default()).or_default();
+        if attempts.len() < passed && attempts.iter().all(|it| *it == ExperimentOutcome::Passed) {
+            attempts.resize(passed, ExperimentOutcome::Passed);
+        }
+    }
+
+    /// Records the outcome of an experiment. Returns whether the run reproduced the failure, in
+    /// which case the caller must keep its `folder`.
+    pub fn record(
+        &mut self,
+        NextExperiment(variant): NextExperiment,
+        run: &Evidence,
+        folder: Option<&Path>,
+        accepted: &Accepted,
+    ) -> bool {
+        let attempt = self.outcome(run, folder, accepted);
         let has_failed = attempt.failed().is_some();
         let proposal = self.smaller.pop_front();
         let is_simpler =

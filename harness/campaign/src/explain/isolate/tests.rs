@@ -93,7 +93,8 @@ fn a_step_does_not_depend_on_the_step_that_chose_its_node() {
             .spec(&variations.without(&variations.unchanged_variant(), FaultClass::Clock), attempt)
             .steps
             .pop()?
-            .variant
+            .fault
+            .variant()
     };
     assert_eq!(target("2s for 1s: pause same", 0).as_deref(), Some("one"));
     assert_eq!(target("2s for 1s: pause leader", 0).as_deref(), Some("leader"));

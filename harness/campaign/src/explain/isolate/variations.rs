@@ -176,7 +176,7 @@ impl Variations {
         let suspect = |BegunStep { step, time }: BegunStep| {
             let time = time.as_nanos() as u64;
             let is_own =
-                |it: &&FaultRecord| it.kind == step.fault && it.installed_time == Some(time);
+                |it: &&FaultRecord| it.kind == step.kind() && it.installed_time == Some(time);
             let fault = faults.iter().find(is_own)?;
             // A crash may come before the effect of its fault is confirmed.
             let due = if step.is_at_event() { time } else { fault.planned_time };
@@ -205,14 +205,15 @@ impl Variations {
     /// Rewrites `step` to target the nodes that it hit according to `record`, such as `kill n2` for
     /// `kill leader`. `None` if the step cannot name its nodes, or hit all of them.
     fn pinned(&self, step: &Step, record: &FaultRecord) -> Option<Step> {
-        let mut fault =
-            step.spec().ok().filter(|it| it.trigger().is_none() && !it.kind.needs_adapter())?;
+        let mut fault = Some(step.fault.clone()).filter(|it| {
+            it.trigger().is_none() && it.storm().is_none() && !it.kind.needs_adapter()
+        })?;
         let is_choice = (1..usize::from(self.spec.nodes)).contains(&record.targets.len());
         fault.target = match record.targets[..] {
             [from, to] if *fault.kind == HOLD => Target::Link(from, to),
             _ => Target::Nodes(vec![record.targets.clone()]),
         };
-        possible_steps(vec![step.with_fault(&fault)], &self.spec).pop().filter(|_| is_choice)
+        possible_steps(vec![step.with_fault(fault)], &self.spec).pop().filter(|_| is_choice)
     }
 
     /// The variant with all faults and the disk model `ext4`. `None` unless the failed run used the
@@ -221,6 +222,15 @@ impl Variations {
         let setting = Some("--disk-model=ext4".to_owned());
         (self.spec.disk_model == Some(DiskModel::Posix))
             .then(|| RunVariant { setting, ..self.unchanged_variant() })
+    }
+
+    /// Whether another run tests the same system as the failed run, with the same settings.
+    pub(super) fn has_system_of(&self, other: &RunSpec) -> bool {
+        let is_of_system = |name: &&str| {
+            SYSTEM_OPTIONS.contains(name)
+                || ["system", "adapter", "settings", "nodes", "world"].contains(name)
+        };
+        !self.spec.differences(other).iter().any(is_of_system)
     }
 
     /// The variant that changes nothing about the failed run.
@@ -340,10 +350,9 @@ impl Variations {
         let length =
             if form == FaultClass::Outage { step.length.max(OUTAGE_MIN) } else { step.length };
         let length = length.min(self.spec.time_limit.saturating_sub(step.at));
-        let fault = step.spec().ok()?;
         let in_turn = kinds.iter().cycle().skip(attempt).take(kinds.len());
         let mut steps =
-            in_turn.map(|kind| Step { length, ..step.with_fault(&fault.with_kind(kind)) });
+            in_turn.map(|kind| Step { length, ..step.with_fault(step.fault.with_kind(kind)) });
         steps.find(|step| !possible_steps(vec![step.clone()], &self.spec).is_empty())
     }
 }
@@ -352,10 +361,10 @@ impl Variations {
 /// That holds for the target `same`, and from the second attempt on for `leader`, because the
 /// dropped step may have moved the leader. `None` if the step can stay as it is.
 fn retargeted(step: &Step, attempt: usize) -> Option<Step> {
-    let mut fault = step.spec().ok()?;
+    let mut fault = step.fault.clone();
     let has_leader = matches!(&fault.target, Target::Role(role) if role == "leader");
     let is_relative = fault.target == Target::Same
         || has_leader && attempt > 0 && MILDER_KINDS.contains(&fault.kind);
     fault.target = Target::Role("one".to_owned());
-    is_relative.then(|| Step { seed: None, ..step.with_fault(&fault) })
+    is_relative.then(|| Step { seed: None, ..step.with_fault(fault) })
 }

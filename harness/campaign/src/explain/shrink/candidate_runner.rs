@@ -158,12 +158,26 @@ impl<'a> CandidateRunner<'a> {
                 tries.clone().map(move |number| with_seed(candidate, seed.wrapping_add(number)))
             });
             for (what, candidate) in &open {
-                if self.fails(what, candidate, &mut waiting) || self.stop_reason.is_some() {
+                if self.fails(what, candidate, self.limits.tries, &mut waiting)
+                    || self.stop_reason.is_some()
+                {
                     break;
                 }
             }
             self.cancel(start);
         }
+    }
+
+    /// Whether `candidate` fails with its own seed, or with one of the following seeds. It gets `factor` times the usual
+    /// tries, and at least one.
+    pub(super) fn try_seeds(&mut self, what: &str, candidate: &RunSpec, factor: u32) -> bool {
+        let (tries, seed) =
+            ((self.limits.tries * factor).max(1), candidate.seed.unwrap_or_default());
+        let mut waiting =
+            (0..tries).map(|number| with_seed(candidate, seed.wrapping_add(number.into())));
+        let fails = self.stop_reason.is_none() && self.fails(what, candidate, tries, &mut waiting);
+        self.cancel(candidate);
+        fails
     }
 
     /// Whether any try of `candidate` fails. The tries must be the next runs in the pool, followed
@@ -172,11 +186,12 @@ impl<'a> CandidateRunner<'a> {
         &mut self,
         what: &str,
         candidate: &RunSpec,
+        tries: u32,
         waiting: &mut impl Iterator<Item = RunSpec>,
     ) -> bool {
         let mut outcomes = Vec::new();
         let mut fails = false;
-        while !fails && outcomes.len() < self.limits.tries as usize {
+        while !fails && outcomes.len() < tries as usize {
             let Some((tried, outcome)) = self.next(waiting) else { return false };
             fails = outcome == OracleAnswer::Same;
             outcomes.push(outcome);
@@ -222,7 +237,7 @@ impl<'a> CandidateRunner<'a> {
             }
             self.started += 1;
             let out = self.folder.join(format!("{:03}", self.started));
-            let request = Request::with_scenario(&candidate, String::new(), &out)?;
+            let request = Request::of_steps(&candidate.clone().disposable(true), &out)?;
             Ok(Some((candidate, request)))
         };
         self.stop_reason = Some(match self.pool.next_in_order(request) {
@@ -343,8 +358,7 @@ mod tests {
         let step = |number: u64| Step {
             at: Duration::from_secs(10 * number),
             length: Duration::from_secs(4),
-            fault: "kill".to_owned(),
-            variant: None,
+            fault: nemesis::spec::FaultSpec::named("kill", None).unwrap(),
             seed: None,
         };
         let start = RunSpec::default()

@@ -18,6 +18,7 @@
 //! are dropped otherwise, so the result of a simulated run does not depend on the number of jobs.
 
 mod candidate_runner;
+mod storm;
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -196,12 +197,18 @@ fn search(
     tried.keeps_data = share >= 1.0;
     let steps = format_count(original.steps.len() as u64, "step");
     progress.note(&format!("{steps}, {} nodes; invalid by {}", original.nodes, failure.signature));
-    let begun = kept_test::begun_steps(&original, &recorded_run::faults(&spec.run)?);
+    let run = storm::reduce(&mut tried, &original, &spec.run, &failure.signature)?;
+    let (run, base) = match run {
+        Some(smaller) => (smaller.clone(), RunSpec::from_run(&smaller)?),
+        None => (spec.run.clone(), original.clone()),
+    };
+    let failure = detection::find(&run, &failure.signature).unwrap_or(failure);
+    let begun = kept_test::begun_steps(&base, &recorded_run::faults(&run)?);
     let workload = failure.signature.workload;
     let failed_at = failure.span.map(|span| Duration::from_nanos(span.end));
     let last = begun.iter().filter(|begun| failed_at.is_none_or(|end| begun.time <= end));
     let last_step = last.max_by_key(|begun| begun.time).map(|begun| begun.step.clone());
-    let start = original.clone().steps(begun.into_iter().map(|begun| begun.step).collect());
+    let start = base.steps(begun.into_iter().map(|begun| begun.step).collect());
     let hints = FailureHints { ended: failed_at, last_step, workload, ..FailureHints::default() };
     tried.search(&start, &hints, &goal.needs);
     let searched = CandidateCounts {
@@ -354,11 +361,10 @@ fn summary_text(
     }
     for step in &to.steps {
         text.push_str(&format!(
-            "  at {} for {}: {} {}\n",
+            "  at {} for {}: {}\n",
             humantime::format_duration(step.at),
             humantime::format_duration(step.length),
-            step.fault,
-            step.variant.as_deref().unwrap_or_default()
+            step.fault
         ));
     }
     text.push_str(&format!("candidates    {}\n", searched.text()));

@@ -60,10 +60,11 @@ pub(crate) fn replay_and_trace(
     let work = folder.join("trace");
     let _lock = FolderLock::create(&work)?;
     let without = without_last_triggered(&spec, &run);
-    let mut requests =
-        [spec].into_iter().chain(without).zip(["same", "without"]).map(|(spec, name)| {
-            Ok(((), Request::with_scenario(&spec, String::new(), &work.join(name))?))
-        });
+    let mut requests = [spec]
+        .into_iter()
+        .chain(without)
+        .zip(["same", "without"])
+        .map(|(spec, name)| Ok(((), Request::of_steps(&spec, &work.join(name))?)));
     let mut pool = Pool::new(runs, 2);
     let mut replays: Vec<ChildRun> = Vec::new();
     while let Some(((), replay)) = pool.next_in_order(|| requests.next().transpose())? {

@@ -202,7 +202,7 @@ fn run_to_explain(
         return Ok(Some(run.to_owned()));
     }
     let out = run.join(FOLDER).join("with-adapter");
-    let request = Request::with_scenario(&rerun.spec, String::new(), &out)?;
+    let request = Request::of_steps(&rerun.spec, &out)?;
     let Some(again) = Pool::new(runs, 1).one((), request)? else { return Ok(None) };
     let folder = again.folder_with_results()?.to_owned();
     progress.note(&format!(

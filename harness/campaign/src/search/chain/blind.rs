@@ -186,7 +186,7 @@ fn at_next_event(timed: &Step, cluster: &Cluster<'_>, rng: &mut ChaCha8Rng) -> O
     let kind = *EVENTS.choose(rng)?;
     let mut trigger = Trigger::after(if cluster.has_events(kind) { kind } else { Kind::Answer });
     trigger.number = rng.random_range(1..=EVENTS_MAX);
-    let effect = match timed.fault.as_str() {
+    let effect = match timed.kind() {
         "kill" => Effect::Kill,
         "power-loss" => Effect::PowerLoss,
         "pause" => Effect::Pause,

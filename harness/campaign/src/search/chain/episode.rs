@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nemesis::fault::{ClusterShape, Fault, fault_kind};
+use nemesis::spec::{FaultSpec, Target};
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
@@ -13,7 +14,7 @@ use runner::scenario::{self, Setting, Step};
 use tracer::events::Kind;
 use tracer::triggers::{Effect, Scope, Trigger};
 
-use super::faults::{COMMAND, Choice};
+use super::faults::{COMMAND, Choice, exact};
 use super::{Attempt, ScheduleInputs};
 use crate::search::measured::FAILOVER_MIN;
 use crate::search::sites::Sites;
@@ -35,7 +36,6 @@ pub(super) struct Episode {
     pub(super) length: Duration,
     pub(super) attempts: Vec<Attempt>,
     pub(super) is_catch_up: bool,
-    pub(super) is_storm: bool,
 }
 
 impl Episode {
@@ -71,15 +71,7 @@ impl Episode {
     /// Sorts the steps, and drops those that have hardly any effect or that conflict with earlier steps.
     pub(super) fn retain_possible_steps(mut self, cluster: &Cluster<'_>) -> Episode {
         let setting = Setting { cluster: cluster.shape, time_limit: Duration::MAX, seed: 0 };
-        let is_left_out = |step: &Step| {
-            Choice::of(step, cluster.shape)
-                .is_some_and(|choice| cluster.left_out.contains(&choice.switch()))
-        };
-        let is_allowed = |step: &Step| {
-            cluster.has(&step.fault)
-                && !is_left_out(step)
-                && (self.is_storm || step.length >= STEP_MIN)
-        };
+        let is_allowed = |step: &Step| cluster.allows(step) && step.length >= STEP_MIN;
         self.steps = scenario::possible(self.steps, &setting, is_allowed);
         self.attempts.retain(|attempt| self.steps.contains(&attempt.step));
         self
@@ -144,6 +136,13 @@ impl<'a> Cluster<'a> {
         self.usable.contains(&kind) && !self.variants(kind).is_empty()
     }
 
+    /// Whether the run may have this step.
+    pub(super) fn allows(&self, step: &Step) -> bool {
+        let switches = Choice::of(step, self.shape).map(|choice| choice.switch());
+        self.has(step.kind())
+            && !switches.iter().chain([&exact(step)]).any(|it| self.left_out.contains(it))
+    }
+
     pub(super) fn variants(&self, kind: &str) -> Vec<Arc<dyn Fault>> {
         let kind = fault_kind(kind).ok().filter(|kind| kind.nodes_min <= self.shape.nodes);
         kind.map_or_else(Vec::new, |kind| nemesis::faults::step_variants(kind, self.shape))
@@ -165,18 +164,19 @@ impl<'a> Cluster<'a> {
         length: Duration,
     ) -> Option<Step> {
         let kind = nemesis::faults::kind_of(effect);
-        let variant = trigger.to_string();
+        let fault = FaultSpec::new(kind, Target::Event(trigger.clone()));
         let takes_quorum = matches!(trigger.scope, Scope::All | Scope::Majority | Scope::Others);
         let is_possible = self.is_simulated
             && self.has(kind.name)
             && !(takes_quorum && self.shape.keep_quorum)
-            && nemesis::faults::parse_trigger(kind, &variant, self.shape.nodes).is_ok();
-        is_possible.then(|| step(at, length, kind.name, &variant))
+            && fault.resolve_fault(self.shape, 0).is_ok();
+        is_possible.then_some(Step { at, length, fault, seed: None })
     }
 }
 
 pub(super) fn step(at: Duration, length: Duration, fault: &str, variant: &str) -> Step {
-    Step { at, length, fault: fault.to_owned(), variant: Some(variant.to_owned()), seed: None }
+    let fault = FaultSpec::named(fault, Some(variant)).expect("the search names only known faults");
+    Step { at, length, fault, seed: None }
 }
 
 pub(super) fn random_millis(rng: &mut ChaCha8Rng, range: RangeInclusive<u64>) -> Duration {

@@ -54,9 +54,9 @@ impl Choice {
     }
 
     pub(in crate::search) fn of(step: &Step, shape: ClusterShape) -> Option<Choice> {
-        let spec = step.spec().ok()?;
+        let spec = &step.fault;
         Some(match spec.resolve_fault(shape, 0).ok()?.length_min() {
-            _ if step.fault == COMMAND => Choice::Command(step.variant.clone()?),
+            _ if step.kind() == COMMAND => Choice::Command(spec.variant()?),
             Some(_) => Choice::Staged(spec.kind.name),
             None => Choice::Plain(spec.kind.name),
         })
@@ -87,13 +87,24 @@ pub(in crate::search) fn classes(kind: &str) -> impl Iterator<Item = Switch> {
     classes.filter_map(Switch::of_class)
 }
 
+/// The switch for the exact fault of a step, such as `kill leader` or `kill one, at sync`.
+pub(in crate::search) fn exact(step: &Step) -> Switch {
+    Kind::Variant.named(match step.fault.trigger() {
+        Some(trigger) => format!("{}, at {}", step.fault.without_trigger(), trigger.kind.keyword()),
+        None if step.fault.storm().is_some() => format!("{} storm", step.kind()),
+        None => step.fault.to_string(),
+    })
+}
+
 pub(in crate::search) fn switches<'a>(
     steps: impl Iterator<Item = &'a Step>,
     shape: ClusterShape,
 ) -> Switches {
     steps
         .flat_map(|step| {
-            classes(&step.fault).chain(Choice::of(step, shape).map(|choice| choice.switch()))
+            classes(step.kind())
+                .chain(Choice::of(step, shape).map(|choice| choice.switch()))
+                .chain([exact(step)])
         })
         .collect()
 }

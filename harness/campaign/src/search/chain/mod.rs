@@ -33,6 +33,7 @@ use runner::scenario::Step;
 
 use self::episode::{Cluster, Episode, MOMENT, random_millis, step};
 use self::faults::{Choice, FaultPool};
+use super::basics::Basic;
 use super::plan::Technique;
 use super::sites::{Cause, Opening, Site, Sites, Timing, Window};
 use super::space::Space;
@@ -41,6 +42,8 @@ use crate::outcome::GeneratedCase;
 
 /// Time before the first episode, in which the workloads write something that can be lost.
 const START: Duration = Duration::from_millis(900);
+/// Time before an election storm, which writes enough by itself.
+const STORM_START: Duration = Duration::from_millis(300);
 /// Fault-free time in which a calibration run sees the injection points that occur without a fault. A third of the
 /// other schedules start this much later, to observe the cluster's first seconds.
 const CALM: Duration = Duration::from_millis(1_500);
@@ -61,8 +64,8 @@ pub(super) const RESTARTS: [&str; 4] = ["restart", "kill", "power-loss", "rollin
 /// The goal of a fault schedule, which decides the episodes that it gets.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Purpose<'a> {
-    /// One of the first schedules of a search. It has only faults of this ordinary kind, one at a time.
-    OneKind(&'static str),
+    /// One of the first schedules of a search.
+    Basic(Basic),
     /// Continues the calibration episodes (the survey), of which this many are done.
     Survey(usize),
     /// Has only faults that target injection points, beginning with this one.
@@ -73,8 +76,8 @@ pub(super) enum Purpose<'a> {
     Outage(Duration),
     /// Has many workloads and the smallest limits, and in each episode a node has to catch up.
     CatchUp,
-    /// An election storm, whose episodes keep the cluster between leaders. The listed techniques are left out.
-    Storm(&'a [Technique]),
+    /// An election storm, which keeps the cluster between leaders.
+    Storm,
     /// In each episode a minority stays broken for longer than this limit on the failover.
     Minority(&'a Limit),
     /// Aims at a conclusive run. Has a single fault, because each further fault could make the run inconclusive.
@@ -121,8 +124,7 @@ pub struct Chain {
     pub(super) is_storm: bool,
     /// The techniques that the run uses. The benchmark compares runs with and without each.
     pub techniques: BTreeSet<Technique>,
-    /// The kind of [`Purpose::OneKind`].
-    pub(super) only_kind: Option<&'static str>,
+    pub(super) basic: Option<Basic>,
     /// The progress of the calibration after this schedule, if the schedule is part of it.
     pub(super) survey: Option<Survey>,
 }
@@ -150,8 +152,8 @@ struct Episodes<'a> {
     outline: &'a ScheduleInputs<'a>,
     trial: &'a GeneratedCase,
     cluster: Cluster<'a>,
-    /// The remaining calibration episodes, in reverse order.
-    surveyed: Vec<Episode>,
+    /// The remaining episodes that the purpose dictates, in reverse order.
+    prepared: Vec<Episode>,
     first: Option<Opening<'a>>,
     outage: Option<Duration>,
     menu: FaultPool,
@@ -159,8 +161,6 @@ struct Episodes<'a> {
     upgrade: Option<Episode>,
     /// The keys of the injection points that this schedule has already targeted.
     taken: BTreeSet<String>,
-    /// The techniques of the election storms; empty if the schedule has another purpose.
-    techniques: BTreeSet<Technique>,
 }
 
 impl Episodes<'_> {
@@ -174,8 +174,8 @@ impl Episodes<'_> {
             (_, Purpose::Verdict) => {
                 blind::single_fault_episode(&mut self.menu, &self.cluster, rng)
             }
-            (_, Purpose::OneKind(_)) => self
-                .surveyed
+            (_, Purpose::Basic(_)) => self
+                .prepared
                 .pop()
                 .or_else(|| blind::single_fault_episode(&mut self.menu, &self.cluster, rng)),
             (_, Purpose::CatchUp) if self.outline.chooser.allows(&Choice::CatchUp.switch()) => {
@@ -184,9 +184,8 @@ impl Episodes<'_> {
             (_, Purpose::Minority(limit)) => {
                 minority::generate_episode(limit, &mut self.menu, &self.cluster, rng)
             }
-            _ if is_sure && self.surveyed.is_empty() => None,
-            (_, Purpose::Storm(_)) => storm::generate_episode(&self.cluster, &self.techniques, rng),
-            _ => self.surveyed.pop().or_else(|| self.window(rng)),
+            _ if is_sure && self.prepared.is_empty() => None,
+            _ => self.prepared.pop().or_else(|| self.window(rng)),
         };
         episode.or_else(|| blind::generate_episode(&mut self.menu, &self.cluster, !is_sure, rng))
     }
@@ -204,7 +203,7 @@ impl Episodes<'_> {
         let options = space.system_options(&self.trial.spec);
         let fits = |site: &Site, cause: &Cause| {
             cause.fits(self.trial, &options)
-                && cause.steps.iter().all(|step| self.cluster.has(&step.fault))
+                && cause.steps.iter().all(|step| self.cluster.has(step.kind()))
                 && (site.is_busy_sync() || !self.taken.contains(&site.key()))
         };
         let comes_again =
@@ -248,11 +247,10 @@ pub(super) fn draw(
         menu: FaultPool::new(&cluster, outline.chooser, rng),
         cluster,
         upgrade,
-        surveyed: Vec::new(),
+        prepared: Vec::new(),
         first: None,
         outage: None,
         taken: BTreeSet::new(),
-        techniques: BTreeSet::new(),
     };
     let given_end =
         space.has_values_for("time-limit").then(|| trial.spec.time_limit.saturating_sub(END));
@@ -263,14 +261,19 @@ pub(super) fn draw(
         if space.has_values_for("interval") { PAUSE.max(trial.spec.interval / 2) } else { PAUSE };
     match purpose {
         Purpose::Survey(done) => {
-            episodes.surveyed =
+            episodes.prepared =
                 survey::episodes(&episodes.cluster, rng).into_iter().skip(done).rev().collect();
             pause = pause.max(CALM);
         }
         // The first fault outlasts a failover, so that it also measures the failover.
-        Purpose::OneKind(_) => {
+        Purpose::Basic(Basic::OneKind(_)) => {
             let length = episodes.cluster.past_failover(Duration::from_millis(2_500));
-            episodes.surveyed.extend(blind::leader_outage_episode(length, &episodes.cluster, rng));
+            episodes.prepared.extend(blind::leader_outage_episode(length, &episodes.cluster, rng));
+        }
+        Purpose::Basic(Basic::AllNodes(kind)) => {
+            at += CALM;
+            length = Duration::ZERO;
+            episodes.prepared.push(Episode::from_step(step(Duration::ZERO, MOMENT, kind, "all")));
         }
         Purpose::Windows(first) => {
             episodes.first = Some(first);
@@ -282,20 +285,19 @@ pub(super) fn draw(
             episodes.outage = Some(outage);
             length = length / 2 + outage;
         }
-        Purpose::Storm(without) => {
-            episodes.techniques = storm::techniques(&episodes.cluster, rng);
-            episodes.techniques.retain(|technique| !without.contains(technique));
+        Purpose::Storm => {
+            at = STORM_START;
+            episodes.prepared.extend(storm::generate_episode(&episodes.cluster, length, rng));
         }
         Purpose::Broad if given_end.is_none() && rng.random_ratio(1, 3) => at += CALM,
         _ => {}
     }
 
-    let unsurveyed = episodes.surveyed.len();
+    let prepared = episodes.prepared.len();
     let mut chain = Chain {
         has_outage: episodes.outage.is_some(),
-        is_storm: matches!(purpose, Purpose::Storm(_)),
-        techniques: episodes.techniques.clone(),
-        only_kind: if let Purpose::OneKind(kind) = purpose { Some(kind) } else { None },
+        is_storm: matches!(purpose, Purpose::Storm) && prepared > 0,
+        basic: if let Purpose::Basic(basic) = purpose { Some(basic) } else { None },
         ..Chain::default()
     };
     let mut steps = Vec::new();
@@ -309,9 +311,7 @@ pub(super) fn draw(
         if at + EPISODE_MIN > latest_end || !wants_more && !needs_sure_fault {
             break;
         }
-        let may_wait = wants_more
-            && (given_end.is_none() && matches!(purpose, Purpose::Windows(_))
-                || matches!(purpose, Purpose::Storm(_)));
+        let may_wait = wants_more && given_end.is_none() && matches!(purpose, Purpose::Windows(_));
         let is_sure = needs_sure_fault && !may_wait && episodes.first.is_none();
         let Some(episode) = episodes.next(is_sure, rng) else { break };
         let episode = episode
@@ -328,8 +328,8 @@ pub(super) fn draw(
         at = end + pause + random_millis(rng, 20..=200);
     }
     if let Purpose::Survey(done) = purpose {
-        let left = episodes.surveyed.len();
-        chain.survey = Some(Survey { is_complete: left == 0, episodes: done + unsurveyed - left });
+        let left = episodes.prepared.len();
+        chain.survey = Some(Survey { is_complete: left == 0, episodes: done + prepared - left });
     }
     if given_end.is_none() {
         // A survey also wants the sites that follow its last fault.

@@ -155,7 +155,7 @@ fn the_survey_has_one_fault_at_a_time_and_goes_on_in_the_next_chain() {
             chain(&space, &Sites::default(), Purpose::Survey(survey.episodes), &mut trial, 1);
         assert!(next.survey.unwrap() > survey);
 
-        kinds.extend(trial.spec.steps.into_iter().map(|step| step.fault));
+        kinds.extend(trial.spec.steps.into_iter().map(|step| step.kind().to_owned()));
         survey = next.survey.unwrap();
     }
     assert_eq!(kinds[..5], ["partition", "kill", "kill", "transfer", "snapshot"]);
@@ -240,21 +240,15 @@ fn a_run_accepts_every_chain_and_a_given_time_limit_holds() {
 }
 
 #[test]
-fn a_storm_has_many_short_faults_and_leaves_out_what_it_should() {
+fn a_storm_holds_slow_links_and_sometimes_crashes_nodes() {
     let (space, sites) = (store(), Sites::default());
-    let steps = |without: &[Technique]| {
-        let of_seed = |seed| {
-            let mut trial = simulated();
-            assert!(chain(&space, &sites, Purpose::Storm(without), &mut trial, seed).is_storm);
-            trial.spec.steps
-        };
-        Vec::from_iter((1..16).flat_map(of_seed).map(|step| step.to_string()))
+    let kinds = |seed| {
+        let mut trial = simulated();
+        assert!(chain(&space, &sites, Purpose::Storm, &mut trial, seed).is_storm);
+        Vec::from_iter(trial.spec.steps.iter().map(Step::kind)).join(" ")
     };
-    let all = steps(&[]);
-    assert!(all.len() > 150, "{all:?}");
-    let fewer = steps(&[Technique::Contests, Technique::Latency, Technique::NewLeaders]);
-    for part in [" all, after message", ": delay all, ", "after role: leader"] {
-        let count = |steps: &[String]| steps.iter().filter(|step| step.contains(part)).count();
-        assert!(count(&all) > 1 && count(&fewer) == 0, "{part}");
-    }
+    assert_eq!(
+        Vec::from_iter(BTreeSet::from_iter((1..16).map(kinds))),
+        ["delay hold", "delay hold kill", "delay hold power-loss"]
+    );
 }

@@ -59,7 +59,7 @@ impl Cause {
     pub(in crate::search) fn key(&self) -> String {
         let name = |step: &Step| {
             let length = if step.length <= SHORT { "short" } else { "long" };
-            format!("{length} {} {}", step.fault, step.variant.as_deref().unwrap_or_default())
+            format!("{length} {} {}", step.kind(), step.fault.variant().unwrap_or_default())
         };
         match self.timing {
             Timing::Regular => "regular".to_owned(),
@@ -85,15 +85,15 @@ impl Cause {
     /// The kind of the cause's fault, if the cause is a single admin command.
     pub(super) fn admin_command_kind(&self) -> Option<&str> {
         let [only] = &self.steps[..] else { return None };
-        Some(only.fault.as_str()).filter(|kind| COMMANDS.contains(kind))
+        Some(only.kind()).filter(|kind| COMMANDS.contains(kind))
     }
 
     /// Whether the cause only makes nodes unavailable for a while, in which the others may take snapshots.
     pub(super) fn is_outage(&self) -> bool {
         let [first, rest @ ..] = &self.steps[..] else { return false };
         first.length > SHORT
-            && OUTAGES.contains(&first.fault.as_str())
-            && rest.iter().all(|step| step.fault == "snapshot")
+            && OUTAGES.contains(&first.kind())
+            && rest.iter().all(|step| step.kind() == "snapshot")
     }
 
     /// Whether the cause has led to its injection point more than once, and more often than not.
@@ -108,13 +108,13 @@ impl Cause {
 
     /// Whether the cause restarts a node.
     pub(super) fn has_start(&self) -> bool {
-        self.steps.iter().any(|step| STARTS.contains(&step.fault.as_str()))
+        self.steps.iter().any(|step| STARTS.contains(&step.kind()))
     }
 
     /// Whether the cause is a single short crash, which any other crash could replace.
     pub(super) fn is_restart(&self) -> bool {
         let [only] = &self.steps[..] else { return false };
-        only.length <= SHORT && matches!(only.fault.as_str(), "kill" | "power-loss")
+        only.length <= SHORT && matches!(only.kind(), "kill" | "power-loss")
     }
 
     /// The workloads that the cause needs. Few injection points depend on them, so they count only after a miss.

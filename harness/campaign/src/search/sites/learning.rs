@@ -260,7 +260,7 @@ impl Source<'_> {
 
     /// The admin commands right after which a regular injection point was reached.
     fn commands(&self, all: &[Occurrence]) -> impl Iterator<Item = Cause> {
-        let commands = self.begun.iter().filter(|begun| COMMANDS.contains(&&*begun.step.fault));
+        let commands = self.begun.iter().filter(|begun| COMMANDS.contains(&begun.step.kind()));
         commands.filter_map(|begun| {
             let span = begun.time..begun.time + AT_ONCE;
             let during = all.iter().find(|occurrence| span.contains(&occurrence.time))?;

@@ -91,7 +91,7 @@ fn kinds(jobs: &[Job]) -> BTreeSet<&str> {
 }
 
 fn kinds_of(job: &Job) -> impl Iterator<Item = &str> {
-    job.spec.steps.iter().map(|step| step.fault.as_str()).chain(job.spec.faults.split(','))
+    job.spec.steps.iter().map(|step| step.kind()).chain(job.spec.faults.split(','))
 }
 
 fn faults(world: World) -> Vec<&'static str> {
@@ -389,7 +389,7 @@ fn a_slow_system_gets_long_runs_a_low_rate_and_outages_around_its_failover() {
     assert!(jobs.iter().all(|job| job.spec.time_limit.as_secs() > 70
         && job.spec.rate < 60.0
         && job.spec.await_recovery));
-    let pauses = jobs.iter().flat_map(|job| &job.spec.steps).filter(|step| step.fault == "pause");
+    let pauses = jobs.iter().flat_map(|job| &job.spec.steps).filter(|step| step.kind() == "pause");
     let lengths = BTreeSet::from_iter(pauses.map(|step| step.length.as_secs()));
     assert!(
         [10..20, 20..23, 23..27].into_iter().all(|range| lengths.range(range).count() > 0),

@@ -259,7 +259,6 @@ pub async fn run_recorded_phases(
     }
     let mut untested = untested_faults::untested(
         &dispatched.faults,
-        &plan,
         &test_commands::without_idle_waits(dispatcher.events(), options),
         spec.time_limit + episodes.as_ref().map_or(Duration::ZERO, EpisodeWatch::delay),
     );
@@ -568,7 +567,7 @@ fn timed(plan: &[PlannedFault]) -> Vec<PlannedFault> {
 }
 
 fn note_left_out(options: &ResolvedRun, kinds: &[&str]) {
-    if options.spec.scenario.is_none() && !kinds.is_empty() {
+    if options.spec.scenario.is_none() && options.spec.faults != "none" && !kinds.is_empty() {
         output::note(&format!(
             "the run is too short for {} of {} kinds of fault: {}\n\
              hint: raise --time-limit or --faults-at-once",

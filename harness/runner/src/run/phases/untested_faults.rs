@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use nemesis::plan::PlannedFault;
+use nemesis::fault::fault_kind;
 use nemesis::record::{FaultOutcome, FaultRecord};
 use report::words;
 use workloads::history::{Event, EventKind};
@@ -13,7 +13,6 @@ const LENGTH_MIN: Duration = Duration::from_millis(100);
 /// New records for these faults, with the outcome `indeterminate`.
 pub(in crate::run) fn untested(
     faults: &[FaultRecord],
-    plan: &[PlannedFault],
     events: &[Event],
     time_limit: Duration,
 ) -> Vec<FaultRecord> {
@@ -31,7 +30,7 @@ pub(in crate::run) fn untested(
         if Duration::from_nanos(start) >= time_limit {
             return Some("it began after the time limit".to_owned());
         }
-        let is_lasting = plan.get(fault.index as usize).is_some_and(|planned| planned.kind.forgets)
+        let is_lasting = fault_kind(&fault.kind).is_ok_and(|kind| kind.forgets)
             || Duration::from_nanos(end - start) >= LENGTH_MIN;
         let unaffected = before(if is_lasting { &completions } else { &invocations }, start);
         (before(&invocations, end) <= unaffected).then(|| match fault.healed_time {
@@ -71,7 +70,7 @@ mod tests {
                 healed_time: Some(end),
                 ..fixtures::fault("pause", FaultOutcome::Installed)
             };
-            untested(&[fault], &[], &events, Duration::from_secs(6)).pop()?.reason
+            untested(&[fault], &events, Duration::from_secs(6)).pop()?.reason
         };
         assert_eq!(reason(3999 * MS, 4001 * MS), None);
         assert_eq!(reason(5000 * MS, 5500 * MS), None);

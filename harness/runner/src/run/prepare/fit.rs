@@ -112,7 +112,7 @@ pub(super) fn check_faults(run: &ResolvedRun) -> Result<(), BadUsage> {
         let is_drawn = run.all_faults && scenario.is_none();
         let steps = scenario.iter().flat_map(|scenario| &scenario.steps).chain(&run.spec.steps);
         let seeds =
-            Vec::from_iter(steps.filter(|step| step.fault == kind.name).map(|step| step.seed));
+            Vec::from_iter(steps.filter(|step| step.kind() == kind.name).map(|step| step.seed));
         if seeds.contains(&None) || seeds.is_empty() && !is_drawn {
             return Err(BadUsage(format!(
                 "the system does not support the fault {}: {reason}",

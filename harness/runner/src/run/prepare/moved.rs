@@ -1,13 +1,13 @@
 //! Finds the files of a scenario again after its project has moved, as from CI to a workstation.
 
-use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use platform::output;
 use systems::Adapter;
 
 use crate::run::RunSpec;
-use crate::scenario::{self, Options, Scenario};
+use crate::run::spec::Given;
+use crate::scenario::{Options, Scenario};
 
 /// `spec` with the paths that the files of its scenario have now.
 pub fn with_current_paths(spec: RunSpec) -> RunSpec {
@@ -62,20 +62,17 @@ pub fn in_this_checkout(recorded: &Path) -> Option<PathBuf> {
 }
 
 /// Lets a command line that runs the scenario of a finding test the user's checkout, as `confirm` does.
-pub fn with_own_adapter_file(mut given: Vec<OsString>) -> Vec<OsString> {
-    let names_system = |word: &OsString| {
-        matches!(word.to_string_lossy().split('=').next(), Some("--adapter" | "--system"))
-    };
+pub fn use_own_adapter_file(given: &mut Given) {
     let own = || {
-        let path = scenario::scenario_of(&given).filter(|_| !given.iter().any(names_system))?;
-        let scenario = Scenario::read(&path).ok().filter(|scenario| scenario.finding.is_some())?;
+        let path = given.values().scenario.as_ref();
+        let path = path.filter(|_| !given.has("adapter") && !given.has("system"))?;
+        let scenario = Scenario::read(path).ok().filter(|scenario| scenario.finding.is_some())?;
         in_this_checkout(scenario.options.get("adapter")?.as_ref())
     };
     if let Some(adapter_file) = own() {
         output::note(&format!("testing {}", adapter_file.display()));
-        given.extend(["--adapter".into(), adapter_file.into()]);
+        given.set_adapter(&adapter_file);
     }
-    given
 }
 
 /// For `/a/b/c` these are `a/b/c`, `b/c` and `c`.

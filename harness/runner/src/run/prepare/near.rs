@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use nemesis::spec::{FaultSpec, Target};
 use record::FaultRecord;
 use report::checklist::{self, EVENTS};
 use report::words;
@@ -101,19 +102,24 @@ pub(in crate::run) fn replacement(
 /// The step at the next sync of its node in place of a file operation, and else at the next answer of
 /// any node. None if it waits for that already.
 fn at_other_event(step: &Step, near: Duration, time_limit: Duration) -> Option<Step> {
-    let missed = step.trigger()?;
+    let missed = step.fault.trigger()?;
     let is_any_sync = missed.kind == Kind::Sync && missed.name.is_empty() && missed.number == 1;
     let mut other = Trigger::after(Kind::Answer);
     if missed.kind.is_of_file() && !is_any_sync {
         other = Trigger::after(Kind::Sync);
         other.node = missed.node;
         other.whose = missed.whose;
-        other.is_after = step.fault == "pause";
+        other.is_after = step.kind() == "pause";
     }
     other.scope = missed.scope;
     other.is_torn = missed.is_torn;
     let at = near.saturating_sub(LEAD).min(time_limit.saturating_sub(step.length));
-    (other != missed).then(|| Step { at, variant: Some(other.to_string()), ..step.clone() })
+    let is_new = other != *missed;
+    is_new.then(|| Step {
+        at,
+        fault: FaultSpec::new(step.fault.kind, Target::Event(other)),
+        ..*step
+    })
 }
 
 #[cfg(test)]

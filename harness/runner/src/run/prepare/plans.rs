@@ -3,13 +3,12 @@
 use std::time::Duration;
 
 use nemesis::fault::{ClusterShape, FaultKind, fault_kind};
-use nemesis::faults::parse_trigger;
 use nemesis::plan::{MARGIN, PlanOptions, PlannedFault, Program, plan, plan_paced_faults};
 use nemesis::spec::FaultSpec;
 use systems::seed::stream_seed;
 
+use crate::run::RunSpec;
 use crate::run::spec::Ending;
-use crate::run::{RunSpec, World};
 use crate::scenario::{self, Setting, Step};
 use crate::usage::BadUsage;
 
@@ -17,45 +16,21 @@ use crate::usage::BadUsage;
 const INTERVAL: Duration = Duration::from_secs(9);
 const INTERVAL_MIN: Duration = Duration::from_secs(2);
 
-pub(super) fn check_first_step(steps: &[Step]) -> Result<(), BadUsage> {
-    match steps.first().filter(|step| step.names_same()) {
-        Some(step) => Err(BadUsage(format!(
-            "the step `{step}`: `same` means the node of the previous step, but this is the first step"
-        ))),
-        None => Ok(()),
-    }
-}
-
 /// Plans the faults of these steps, which must be sorted by their times.
 pub(super) fn written_plan(
     steps: &[Step],
     spec: &RunSpec,
     seed: u64,
 ) -> Result<Vec<PlannedFault>, BadUsage> {
-    check_first_step(steps)?;
-    for step in steps.iter().filter(|step| step.is_at_event()) {
-        let variant = step.variant.as_deref().unwrap_or_default();
-        if spec.world != World::Sealed {
-            return Err(BadUsage(format!(
-                "the variant {variant:?} names an exact moment, which works only in simulation\n\
-                 hint: add --world simulated"
-            )));
-        }
-        if let Ok(Err(reason)) =
-            fault_kind(&step.fault).map(|kind| parse_trigger(kind, variant, spec.nodes))
-        {
-            return Err(BadUsage(format!(
-                "the step `{step}`: {reason}\nhint: see docs/reference/faults.md#faults-at-events"
-            )));
-        }
+    let needs_tracer = |step: &&Step| step.is_at_event() || step.fault.storm().is_some();
+    if let Some(step) = steps.iter().find(needs_tracer).filter(|_| !spec.is_simulated()) {
+        return Err(BadUsage(format!(
+            "the fault `{}` depends on events of the nodes, which works only in simulation\n\
+             hint: add --world simulated",
+            step.fault
+        )));
     }
     let cluster = ClusterShape { nodes: spec.nodes, keep_quorum: spec.keep_quorum };
-    // The error of `planned` has no place for the reason.
-    for (number, step) in (1..).zip(steps) {
-        step.spec()
-            .and_then(|fault| fault.resolve_fault(cluster, 0))
-            .map_err(|reason| BadUsage(format!("step {number}: {reason}")))?;
-    }
     let setting = Setting { cluster, time_limit: spec.time_limit, seed: stream_seed(seed, "plan") };
     scenario::planned(steps, &setting).map_err(|error| BadUsage(error.to_string()))
 }
@@ -91,17 +66,16 @@ pub(super) fn with_named_variants(
     for kind in named.iter().flat_map(|(name, _)| fault_kind(name)) {
         let variants =
             named.iter().filter(|(name, _)| *name == kind.name).map(|(_, variant)| variant);
-        for variant in variants.clone().flatten() {
-            let fault =
-                FaultSpec::parse(kind, Some(variant)).and_then(|it| it.resolve_fault(cluster, 0));
-            fault.map_err(|reason| {
-                BadUsage(format!("--faults {} {variant}: {reason}", kind.name))
-            })?;
-        }
-        for (step, variant) in
-            steps.iter_mut().filter(|step| step.fault == kind.name).zip(variants.cycle())
-        {
-            step.variant = variant.clone().or(step.variant.take());
+        let parse = |variant: &String| {
+            let fault = FaultSpec::parse(kind, Some(variant));
+            let fault = fault.and_then(|it| it.resolve_fault(cluster, 0).map(|_| it));
+            fault.map_err(|reason| BadUsage(format!("--faults {} {variant}: {reason}", kind.name)))
+        };
+        let faults = variants.map(|variant| variant.as_ref().map(parse).transpose());
+        let faults = faults.collect::<Result<Vec<_>, _>>()?;
+        let own = steps.iter_mut().filter(|step| step.fault.kind == kind);
+        for (step, fault) in own.zip(faults.iter().cycle()) {
+            fault.iter().for_each(|fault| step.fault.clone_from(fault));
         }
     }
     let first = steps.iter().position(|step| !step.names_same()).unwrap_or(0);

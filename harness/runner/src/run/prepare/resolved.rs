@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use check::promise::{self, Part, Promise};
 use nemesis::fault::{FaultKind, Requirement, is_all, parse_faults};
+use nemesis::faults::{KILL, POWER_LOSS};
 use nemesis::plan::{PlannedFault, left_out};
+use nemesis::spec::{FaultSpec, Target};
 use platform::PlatformChoice;
 use platform::loopback::NODES_MAX as LOOPBACK_NODES_MAX;
 use record::program;
@@ -18,8 +20,7 @@ use workloads::workload::Workload;
 
 use super::operation_limits::Limits;
 use super::plans::{
-    allows_pace, check_first_step, default_interval, drawn_plan, plan_options, with_named_variants,
-    written_plan,
+    allows_pace, default_interval, drawn_plan, plan_options, with_named_variants, written_plan,
 };
 use super::services::{self, fit_to_own_load};
 use super::subject::Subject;
@@ -194,16 +195,12 @@ impl ResolvedRun {
 
     /// Adds faults to the plan. Those that it has stay as they are.
     fn add_steps(&mut self, added: Vec<Step>) -> Result<(), BadUsage> {
-        let names = self
-            .faults
-            .iter()
-            .map(|kind| kind.name)
-            .chain(added.iter().map(|step| step.fault.as_str()));
+        let names = self.faults.iter().map(|kind| kind.name).chain(added.iter().map(Step::kind));
         self.faults = parse_faults(&names.collect::<Vec<_>>().join(","))
             .map_err(|error| BadUsage(error.to_string()))?;
         check_faults(&self.faults, &self.spec, &self.adapter_file())?;
         if self.spec.scenario.is_none() {
-            check_first_step(&added)?;
+            scenario::check_first_step(&added).map_err(|error| BadUsage(error.to_string()))?;
         }
         let mut steps = [scenario::steps(&self.plan), added].concat();
         scenario::sort(&mut steps, |step| step);
@@ -379,8 +376,8 @@ impl ResolvedRun {
 pub fn ending(spec: &RunSpec) -> Result<Option<Step>, BadUsage> {
     let fault = match spec.ending {
         Ending::None => return Ok(None),
-        Ending::Restart => "kill",
-        Ending::PowerLoss => "power-loss",
+        Ending::Restart => &KILL,
+        Ending::PowerLoss => &POWER_LOSS,
     };
     if spec.keep_quorum {
         return Err(BadUsage("--ending hits all nodes, which --keep-quorum forbids".to_owned()));
@@ -388,8 +385,7 @@ pub fn ending(spec: &RunSpec) -> Result<Option<Step>, BadUsage> {
     Ok(Some(Step {
         at: spec.time_limit.saturating_sub(ENDING_LEAD),
         length: ENDING_LENGTH,
-        fault: fault.to_owned(),
-        variant: Some("all".to_owned()),
+        fault: FaultSpec::new(fault, Target::Role("all".to_owned())),
         seed: None,
     }))
 }

@@ -63,7 +63,7 @@ impl Subject {
                 .map_err(|error| BadUsage(format!("{shown}: limit {text:?}: {error}")))?;
         }
         for (name, value) in adapter_file.run_options() {
-            crate::run::spec::adapter_options::check(name, value)
+            crate::run::spec::Given::from_words([format!("--{name}={value}")])
                 .map_err(|error| BadUsage(format!("{shown}: options.{name}: {error}")))?;
         }
         adapter_file.images().map_err(|error| BadUsage(error.to_string()))?;
@@ -78,6 +78,12 @@ impl Subject {
     pub fn applied_to(&self, spec: RunSpec) -> RunSpec {
         let mut spec = spec.system(self.entry.name);
         spec.adapter.clone_from(&self.adapter);
+        // An option without a default, such as `waive`, has the value in the adapter file unless the run sets it.
+        for (name, value) in self.adapter_file.run_options().filter(|_| self.adapter.is_some()) {
+            if spec.text(name).is_none() {
+                spec.set_from_text(name, value).expect("the file's options were checked");
+            }
+        }
         spec
     }
 

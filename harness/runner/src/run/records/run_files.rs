@@ -55,11 +55,12 @@ const PRINTED: [&str; 28] = [
     "workload.json",
     "world.json",
 ];
-const INTERNAL: [&str; 8] = [
+const INTERNAL: [&str; 9] = [
     "compose.toml",
     "events.json",
     "halted.json",
     "inside-compose.toml",
+    "inside.json",
     "inside.toml",
     super::cut_off::NOTES,
     "running.json",

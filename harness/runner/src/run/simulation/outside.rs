@@ -40,15 +40,15 @@ use crate::run::process::progress::ProgressPrinter;
 use crate::run::records::own_files;
 use crate::run::records::run_folder::RunFolder;
 use crate::run::spec::observation::{self, Observation};
-use crate::run::spec::search_path;
+use crate::run::spec::{RUN_FROM_JSON, RunSpec, search_path};
 use crate::run::{self, Finished, Recorded};
 use crate::scenario::{LIMIT, Scenario, Step};
 
 /// The file with facts about the simulation, in the folder of the run.
 pub const WORLD: &str = "world.json";
-/// The scenario for the harness inside. It lacks the steps at events, so that they change nothing
+/// The run of the harness inside. It lacks the steps at events, so that they change nothing
 /// before they begin, unless the run has episodes or dependent steps.
-const INSIDE: &str = "inside.toml";
+const INSIDE: &str = "inside.json";
 /// The adapter file that stands for a compose file. It may have passwords, so the harness inside removes it.
 pub(super) const TRANSLATION: &str = "inside-compose.toml";
 /// Virtual time that a run may need beyond its time limit: for its start, the recovery and the end.
@@ -164,7 +164,11 @@ fn trace(options: &ResolvedRun) -> anyhow::Result<Option<EndedSimulation>> {
     inside.options.unset("warm-up");
     inside.options.unset("waive");
     places::move_inside(&places, &mut inside.options);
-    inside.write(&folder.join(INSIDE))?;
+    let mut inside = RunSpec::with_steps_of(&inside)?;
+    if let Some(adapter) = spec.adapter.as_ref().filter(|adapter| adapter.exists()) {
+        inside.adapter = Some(places::simulated_path(&places, &std::path::absolute(adapter)?));
+    }
+    fs::write(folder.join(INSIDE), inside.to_json()?)?;
     if let Some(translation) = options.adapter_file().translation() {
         let mut file = fs::File::options()
             .write(true)
@@ -247,7 +251,7 @@ fn world_options(
     Ok(WorldOptions {
         folder: folder.to_owned(),
         program: own_process::own_binary(),
-        arguments: arguments(options, places)?,
+        arguments: arguments().map(OsString::from).into(),
         environment: environment(
             &places::folders_inside(places, search_path),
             &options.adapter_file(),
@@ -358,23 +362,17 @@ pub(super) fn rename_paths(folder: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The command line of the harness inside. The scenario has all options that matter; others must
-/// not change anything there, such as `--quiet`.
-fn arguments(options: &ResolvedRun, places: &FixedPlaces) -> anyhow::Result<Vec<OsString>> {
-    let mut arguments: Vec<OsString> = vec!["harness".into(), "--scenario".into()];
-    arguments.push(format!("{}/{INSIDE}", tracer::RUN).into());
-    arguments.extend(["--out".into(), tracer::TEMPORARY.into()]);
-    if let Some(adapter) = options.spec.adapter.as_ref().filter(|adapter| adapter.exists()) {
-        arguments.push("--adapter".into());
-        arguments.push(places::simulated_path(places, &std::path::absolute(adapter)?).into());
-    }
-    Ok(arguments)
+/// The command line of the harness inside. Its run comes from the recorded scenario, because other options, such as
+/// `--quiet`, must not change anything there.
+fn arguments() -> [String; 4] {
+    ["harness", RUN_FROM_JSON, tracer::TEMPORARY, &format!("{}/{INSIDE}", tracer::RUN)]
+        .map(str::to_owned)
 }
 
 /// Whether this process of the machine is the harness inside a simulation. The client programs are its children, and
 /// the nodes are not.
 pub fn is_harness_inside(process: u32) -> bool {
-    let start = format!("harness\0--scenario\0{}/{INSIDE}\0", tracer::RUN);
+    let start = arguments().join("\0");
     fs::read(format!("/proc/{process}/cmdline")).is_ok_and(|it| it.starts_with(start.as_bytes()))
 }
 

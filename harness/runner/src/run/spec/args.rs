@@ -13,7 +13,7 @@ use systems::setup::SetupSpec;
 use systems::{FsyncMode, ReadMode, StorageMode};
 use tracer::halt::Halt;
 
-use super::value;
+use super::{Repeat, value};
 use crate::run::spec::observation::Observation;
 use crate::run::spec::search_path;
 use crate::scenario::Step;
@@ -90,7 +90,7 @@ pub enum SpareClients {
     /// Where the workload and the other options allow them.
     #[default]
     Auto,
-    /// Never, as in the runs of release 801ad8fc and earlier.
+    /// Never.
     None,
 }
 
@@ -142,13 +142,13 @@ pub struct RunSpec {
     #[arg(long, value_enum, default_value_t = World::Real)]
     pub world: World,
     /// Log every system call of a simulated run, with its data
-    #[arg(long, hide = true)]
+    #[arg(skip)]
     pub full_log: bool,
     /// Show the real clock in one system call of a simulated run
-    #[arg(long, hide = true)]
+    #[arg(skip)]
     pub leak_clock: bool,
-    /// Branch a simulated run at this moment, and continue without faults; `why` uses it
-    #[arg(long, hide = true, num_args = 2, value_names = ["NANOSECONDS", "SEED"])]
+    /// The time in nanoseconds at which a simulated run goes on without faults, and its seed from then on
+    #[arg(skip)]
     pub branch: Vec<u64>,
     /// Number of nodes, 1 to 50
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u16).range(1..=50))]
@@ -296,38 +296,44 @@ pub struct RunSpec {
     /// Let each step last until the system has reacted, and begin when it has recovered
     ///
     /// A run without --interval sets this for its random faults; see docs/reference/faults.md.
-    #[arg(long, hide = true)]
+    #[arg(long)]
     pub paced: bool,
     /// Whether extra clients take over from clients that hang
-    #[arg(long, hide = true, value_enum, default_value_t)]
+    #[arg(long, value_enum, default_value_t)]
     pub spares: SpareClients,
     /// End the load at this time, without changing anything before it
-    #[arg(long, hide = true, value_parser = crate::usage::duration)]
+    #[arg(skip)]
     pub stop_at: Option<Duration>,
     /// End the run when a node panics or exits, without waiting for a recovery
-    #[arg(long, hide = true)]
+    #[arg(long)]
     pub stop_at_crash: bool,
 
     /// Only measure the rate that the system serves, on keys that no other run uses
-    #[arg(long, hide = true)]
+    #[arg(skip)]
     pub rate_probe: bool,
 
     /// End as a negative control: break the cluster, and expect the test to notice
-    #[arg(long, hide = true, value_enum)]
+    #[arg(skip)]
     pub control: Option<Breakage>,
     /// Checks that may stay unknown, separated by commas, such as cluster; the result names them
     #[arg(long, value_name = "NAMES", value_parser = crate::run::spec::waivers::parse_waivers)]
     pub waive: Option<String>,
 
+    /// Write only `results.json` if the run is valid, because its files are deleted at once
+    #[arg(skip)]
+    pub is_disposable: bool,
+    /// The source of the command that repeats the run.
+    #[arg(skip)]
+    pub repeat: Repeat,
     /// Whether neither the command line nor a file that it names gives the rate.
     #[arg(skip)]
     pub lacks_rate: bool,
 
     /// The recovery limit of a cluster that has no leader at --recovery-limit
-    #[arg(long, hide = true, value_parser = crate::usage::duration)]
+    #[arg(long, value_parser = duration, value_name = "TIME")]
     pub election_limit: Option<Duration>,
     /// The time between two samples of the roles, for a system whose leaders change quickly
-    #[arg(long, hide = true, value_parser = crate::usage::duration)]
+    #[arg(long, value_parser = duration, value_name = "TIME")]
     pub role_interval: Option<Duration>,
     /// End with a fault of all nodes, which reveals damage on disk that in-memory state has hidden
     #[arg(long, value_enum, default_value_t)]
@@ -361,9 +367,9 @@ pub struct RunSpec {
     #[arg(long = "limit", value_parser = value::limit, value_name = "LIMIT")]
     pub limits: Vec<Limit>,
     /// The records that a simulated run makes, as `hunt`, `trace` and `why` ask for them
-    #[arg(long, hide = true, value_parser = |text: &str| serde_json::from_str::<Observation>(text))]
+    #[arg(skip)]
     pub observe: Option<Observation>,
     /// The place at which a simulated run halts, as `debug` gives it
-    #[arg(long, hide = true, value_parser = |text: &str| serde_json::from_str::<Halt>(text))]
+    #[arg(skip)]
     pub halt: Option<Halt>,
 }

@@ -1,14 +1,15 @@
 //! A run as a value. [`RunSpec`] is the only form that the options of a run have in memory.
 //!
 //! ```text
-//! command line, scenario, suite ── clap ──> RunSpec ── text ──> run.json, scenario.toml, a child
-//!                               setters ──────┘
+//! adapter file, scenario, command line ── merge ──> RunSpec ─┬─ child ──> JSON for a child process
+//!                                        setters ──────┘     └─ text ───> run.json, scenario.toml, commands
 //! ```
 //!
 //! A new option is a field in `args.rs` and a row in `options.rs`.
 
-pub mod adapter_options;
 mod args;
+mod child;
+mod merge;
 pub mod observation;
 mod options;
 pub mod search_path;
@@ -16,6 +17,7 @@ mod text;
 mod value;
 pub mod waivers;
 
+use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -24,6 +26,8 @@ use clap::{Args, CommandFactory, Parser};
 
 pub use self::args::{Breakage, SpareClients};
 pub use self::args::{Ending, FinalReads, FirstStart, RunSpec, World};
+pub use self::child::{RUN_FROM_JSON, Repeat};
+pub use self::merge::Given;
 pub use self::value::limit;
 use crate::scenario::{Scenario, Step};
 use crate::usage::BadUsage;
@@ -46,7 +50,7 @@ fn bare_command() -> clap::Command {
 }
 
 static DEFAULT: LazyLock<RunSpec> =
-    LazyLock::new(|| RunSpec::from_arguments(&[]).expect("every option has a default"));
+    LazyLock::new(|| RunSpec::try_parse_from([""; 0]).expect("every option has a default"));
 
 impl Default for RunSpec {
     fn default() -> RunSpec {
@@ -58,16 +62,17 @@ impl RunSpec {
     /// A run of the system that this file describes, with the `[options]` of the file and the
     /// defaults of the command line.
     pub fn new(adapter: impl Into<PathBuf>) -> RunSpec {
-        let adapter = adapter.into();
-        let options = adapter_options::arguments(&adapter);
-        RunSpec::from_arguments(&options).unwrap_or_default().adapter(adapter)
+        let mut given = Given::default();
+        given.set_adapter(&adapter.into());
+        given.merged().expect("only a scenario can make it fail").0
     }
 
     /// The run of a scenario with its options: a file, such as one that `shrink` wrote, or the name
     /// of a built-in one.
     pub fn from_scenario(scenario: impl AsRef<Path>) -> Result<RunSpec, BadUsage> {
-        let path = scenario.as_ref();
-        Ok(RunSpec::with_options_of(&read_scenario(path)?)?.scenario(path))
+        RunSpec::from_words([
+            ["--scenario=".as_ref(), scenario.as_ref().as_os_str()].join(OsStr::new(""))
+        ])
     }
 
     /// The run in this folder, with its faults as steps that can be changed.
@@ -80,18 +85,6 @@ impl RunSpec {
             )));
         }
         RunSpec::with_steps_of(&read_scenario(&path)?)
-    }
-
-    /// The run of a scenario, with its faults as steps that can be changed.
-    pub fn with_steps_of(scenario: &Scenario) -> Result<RunSpec, BadUsage> {
-        Ok(RunSpec::with_options_of(scenario)?.faults("none").steps(scenario.steps.clone()))
-    }
-
-    fn with_options_of(scenario: &Scenario) -> Result<RunSpec, BadUsage> {
-        let arguments = scenario.options.arguments();
-        let arguments = arguments
-            .map_err(|name| BadUsage(format!("a scenario cannot have the option {name}")))?;
-        RunSpec::from_arguments(&arguments.into_iter().map(Into::into).collect::<Vec<_>>())
     }
 
     /// The scenario with these options and steps. Only there do steps keep their seeds.

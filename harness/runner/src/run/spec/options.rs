@@ -17,6 +17,19 @@ use super::{Breakage, Ending, FinalReads, FirstStart, RunSpec, SpareClients, Wor
 use crate::run::spec::observation::Observation;
 use crate::scenario::Step;
 
+/// The options that no command line has. Commands set them for the runs that they start.
+pub(super) const INTERNAL: [&str; 9] = [
+    "stop-at",
+    "rate-probe",
+    "control",
+    "full-log",
+    "leak-clock",
+    "branch",
+    "observe",
+    "halt",
+    "disposable",
+];
+
 /// A row is `"long-name" field: fn setter(Parameter);`. With `as Owned` after it, the parameter is
 /// converted to that type first.
 macro_rules! options {
@@ -24,10 +37,18 @@ macro_rules! options {
         /// The long names of all options.
         pub(super) const NAMES: &[&str] = &[$($name),*];
 
+        /// The long name of the option in this field.
+        pub(super) fn name_of_field(field: &str) -> Option<&'static str> {
+            match field {
+                $(stringify!($field) => Some($name),)*
+                _ => None,
+            }
+        }
+
         impl RunSpec {
             $(
                 #[doc = concat!("Sets `--", $name, "`.")]
-                #[allow(dead_code, reason = "a hidden option may come from files alone")]
+                #[allow(dead_code, reason = "an internal option may come from files alone")]
                 $visibility fn $setter(mut self, value: $given) -> RunSpec {
                     $(let value: $owned = value.into();)?
                     self.$field = value.into();
@@ -46,6 +67,13 @@ macro_rules! options {
                 match name {
                     $($name => Some(&mut self.$field),)*
                     _ => None,
+                }
+            }
+
+            pub(super) fn copy_option(&mut self, name: &str, other: &RunSpec) {
+                match name {
+                    $($name => self.$field.clone_from(&other.$field),)*
+                    _ => {}
                 }
             }
 
@@ -141,6 +169,7 @@ options! {
     "branch" branch: pub fn branch([u64; 2]);
     "observe" observe: pub fn observe(Observation);
     "halt" halt: pub fn halt(Halt);
+    "disposable" is_disposable: pub fn disposable(bool);
 }
 
 #[cfg(test)]
@@ -155,7 +184,8 @@ mod tests {
     fn every_option_of_the_command_line_has_a_row() {
         let command = RunSpec::command();
         let declared: BTreeSet<&str> =
-            command.get_arguments().filter_map(clap::Arg::get_long).collect();
+            command.get_arguments().filter_map(clap::Arg::get_long).chain(INTERNAL).collect();
+        assert!(command.get_arguments().all(|option| !option.is_hide_set()));
         assert_eq!(declared, NAMES.iter().copied().collect());
     }
 }

@@ -1,15 +1,14 @@
-//! A specification as text: in files, and on the command line of a child.
+//! A specification as text: in files, and in the commands that repeat a run.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use clap::Parser;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use serde_json::Value;
 
-use super::options::NAMES;
-use super::{DEFAULT, RunSpec};
+use super::options::{INTERNAL, NAMES};
+use super::{DEFAULT, Given, RunSpec};
 use crate::run::command_line;
 use crate::scenario;
 use crate::usage::BadUsage;
@@ -24,24 +23,6 @@ fn stored_name(name: &str) -> &str {
 }
 
 impl RunSpec {
-    /// Parses options as the command line does. A scenario among them gives only its faults.
-    pub(super) fn from_arguments(arguments: &[OsString]) -> Result<RunSpec, BadUsage> {
-        RunSpec::try_parse_from(arguments).map_err(|error| {
-            let text = error.to_string();
-            BadUsage(text.lines().next().unwrap_or_default().replacen("error: ", "", 1))
-        })
-    }
-
-    /// The run that a command with these arguments makes.
-    pub fn from_words(
-        words: impl IntoIterator<Item = impl Into<OsString>>,
-    ) -> Result<RunSpec, BadUsage> {
-        let line = ["harness".into(), "run".into()].into_iter();
-        let line =
-            super::adapter_options::expand(line.chain(words.into_iter().map(Into::into)).collect());
-        RunSpec::from_arguments(&line.map_err(|error| BadUsage(error.to_string()))?[2..])
-    }
-
     /// Sets an option to a value from a file. Unlike [`RunSpec::from_words`] it checks no ranges,
     /// and is quick enough for the thousands of runs in the state of a search.
     pub fn set_from_text(&mut self, name: &str, text: &str) -> Result<(), BadUsage> {
@@ -72,21 +53,14 @@ impl RunSpec {
 
     /// The arguments of the command that executes this run.
     pub fn arguments(&self) -> Result<Vec<String>, BadUsage> {
-        let as_text = |word: OsString| {
-            word.into_string().map_err(|word| BadUsage(format!("{word:?} is not UTF-8")))
-        };
-        self.words(&[])?.into_iter().map(as_text).collect()
+        self.words(&[])?.into_iter().map(utf8).collect()
     }
 
-    /// Like `arguments`, for a child process or a user. Without a scenario, they always name the workload and the
-    /// faults.
-    pub fn child_arguments(&self) -> Result<Vec<OsString>, BadUsage> {
-        self.words(if self.scenario.is_some() { &[] } else { &["workload", "faults"] })
-    }
-
-    /// The shell command that makes this run.
+    /// The shell command that makes this run, without its internal options. Without a scenario, it always names the
+    /// workload and the faults.
     pub fn shell_command(&self) -> Result<String, BadUsage> {
-        let words = RunSpec { observe: None, ..self.clone() }.child_arguments()?;
+        let words =
+            self.words(if self.scenario.is_some() { &[] } else { &["workload", "faults"] })?;
         let words: Vec<String> = words.iter().map(|word| command_line::quoted(word)).collect();
         Ok(command_line::with_arguments(&words))
     }
@@ -109,7 +83,7 @@ impl RunSpec {
         if self.rate == DEFAULT.rate && base.rate == DEFAULT.rate && self.may_choose_rate() {
             names.push("rate");
         }
-        names.retain(|name| !first.contains(name));
+        names.retain(|name| !first.contains(name) && !INTERNAL.contains(name));
         names.sort_unstable();
         let mut words = Vec::new();
         for name in first.iter().copied().chain(names) {
@@ -118,8 +92,7 @@ impl RunSpec {
             let with_value = |word: OsString| [option.clone(), word].join("=".as_ref());
             match value.to_json() {
                 Value::Bool(is_set) => words.extend(is_set.then_some(option)),
-                _ if name == "branch" => words.extend([option].into_iter().chain(value.words())),
-                // The child adds these to the steps among the options of its scenario.
+                // The command adds these to the steps among the options of its scenario.
                 _ if name == "step" => {
                     words.extend(value.words().into_iter().skip(base.steps.len()).map(with_value));
                 }
@@ -155,6 +128,10 @@ impl RunSpec {
     }
 }
 
+pub(super) fn utf8(word: OsString) -> Result<String, BadUsage> {
+    word.into_string().map_err(|word| BadUsage(format!("{word:?} is not UTF-8")))
+}
+
 impl Serialize for RunSpec {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         // A value that no command line can carry would be changed on its way.
@@ -172,7 +149,7 @@ impl Serialize for RunSpec {
 
 impl<'de> Deserialize<'de> for RunSpec {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<RunSpec, D::Error> {
-        let mut arguments: Vec<OsString> = Vec::new();
+        let mut arguments = Vec::new();
         let mut options = BTreeMap::<String, Value>::deserialize(deserializer)?;
         options.remove(scenario::RETIRED);
         for (name, value) in options {
@@ -186,9 +163,9 @@ impl<'de> Deserialize<'de> for RunSpec {
                 Value::String(text) => Some(format!("--{name}={text}")),
                 other => Some(format!("--{name}={other}")),
             };
-            arguments.extend(values.into_iter().filter_map(argument).map(Into::into));
+            arguments.extend(values.into_iter().filter_map(argument));
         }
-        RunSpec::from_arguments(&arguments).map_err(de::Error::custom)
+        Ok(Given::from_file(arguments).map_err(de::Error::custom)?.values().clone())
     }
 }
 
@@ -213,10 +190,11 @@ mod tests {
         --final-reads=each-leader --compare-every=3s --check-budget=4s --check-memory-budget=1MiB \
         --out=o --json --quiet --keep-data --time-limit=5s --world=sealed --seed=6 --runs=2 \
         --fail-fast --platform=loopback --fabric=iptables --hold --full-log --leak-clock \
-        --branch 1 2 --observe={}";
+        --branch=1 --observe={} --disposable";
 
     fn with_every_option() -> RunSpec {
-        let spec = RunSpec::from_words(EVERY_OPTION.split(' ')).unwrap();
+        let spec = Given::from_file(EVERY_OPTION.split(' ').map(str::to_owned).collect());
+        let spec = spec.unwrap().values().clone();
         let spec = spec.limits(vec!["failover under 2s".parse().unwrap()]);
         spec.step("1s for 2s: kill one".parse().unwrap()).halt(tracer::halt::Halt::default())
     }
@@ -225,7 +203,11 @@ mod tests {
     fn every_option_reaches_a_child_and_run_json() {
         let spec = with_every_option();
         assert_eq!(spec.changed_options().len(), NAMES.len() - 1, "EVERY_OPTION lacks an option");
-        assert_eq!(RunSpec::from_words(spec.child_arguments().unwrap()).unwrap(), spec);
+        let mut seeded = spec.clone();
+        seeded.steps[0].seed = Some(scenario::StepSeed(7));
+        assert_eq!(RunSpec::from_json(&seeded.to_json().unwrap()[..]).unwrap().out("o"), seeded);
+        let typed = RunSpec::from_words(spec.arguments().unwrap()).unwrap();
+        assert_eq!(typed.differences(&spec), INTERNAL);
 
         let recorded = spec.recorded();
         let usual = RunSpec::default().recorded();
