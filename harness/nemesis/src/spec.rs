@@ -20,6 +20,8 @@ const EVENTS_HINT: &str = "hint: see docs/reference/faults.md#faults-at-events";
 const DELAY_MAX: Duration = Duration::from_secs(10);
 /// The failover times that a storm may be given.
 const FAILOVERS: RangeInclusive<Duration> = Duration::from_millis(10)..=Duration::from_secs(60);
+/// The parameter of a storm that follows the steps of its scenario.
+const LISTED: &str = "listed";
 /// The role of a random node other than the leader. Every kind that can name a node has it.
 pub(crate) const FOLLOWER: &str = "follower";
 /// The roles that all faults of whole nodes have.
@@ -83,7 +85,9 @@ impl FaultSpec {
             let trigger = plain.parse().map_err(|reason| format!("{reason}\n{EVENTS_HINT}"))?;
             return Ok(FaultSpec { target: Target::Event(trigger), ..spec });
         }
-        if let Some(time) = plain.strip_prefix("storm") {
+        if let Some(rest) = plain.strip_prefix("storm") {
+            let time = rest.strip_suffix(LISTED).map_or(rest, |it| it.trim_end_matches([',', ' ']));
+            spec.set_listed(time != rest);
             let time = humantime::parse_duration(time.trim_start_matches([',', ' '])).ok();
             let failover = time.filter(|time| FAILOVERS.contains(time)).ok_or(
                 "a storm needs the failover time of the system, of 10ms to 60s\nhint: hold storm, 1s",
@@ -168,6 +172,21 @@ impl FaultSpec {
             Target::Storm(failover) => Some(failover),
             _ => None,
         }
+    }
+
+    /// Whether the fault is a storm that makes no decisions, and follows the named faults of its kind instead.
+    pub fn is_listed_storm(&self) -> bool {
+        self.storm().is_some() && self.has_parameters()
+    }
+
+    /// Makes a storm a listed one, or one that decides by itself.
+    pub fn set_listed(&mut self, is_listed: bool) {
+        self.parameters = Vec::from_iter(is_listed.then(|| LISTED.to_owned()));
+    }
+
+    /// Whether words such as `torn` follow the target.
+    pub fn has_parameters(&self) -> bool {
+        !self.parameters.is_empty()
     }
 
     /// The nodes that the fault names as its target.
@@ -419,6 +438,7 @@ mod tests {
             ("partition leader", "leader, both"),
             ("delay 200ms", "all, 200ms"),
             ("delay 0s..80ms", "all, 0ms..80ms"),
+            ("kill storm, 1s, listed", "storm, 1000ms, listed"),
             ("hold storm 1s", "storm, 1000ms"),
             ("delay 1.5s n2", "n2, 1500ms"),
             ("loss to leader 20%", "to leader, 20%"),

@@ -71,6 +71,11 @@ impl Injector {
         record.targets = hit.nodes.iter().copied().map(NodeId).collect();
         record.description = description(struck, hit, self.nodes.len());
         record.planned_time = hit.time;
+        if struck.seen == 0 {
+            // A listed crash of a storm has a step with a whole millisecond, and no event.
+            record.parameters = json!({});
+            record.planned_time -= hit.time % 1_000_000;
+        }
         record.installed_time = Some(hit.time);
         let context = self.context(index);
         record.parameters["quorum_left"] = context.leaves_quorum(hit.nodes.len()).into();
@@ -148,6 +153,9 @@ fn description(struck: &Struck, hit: &Hit, nodes: usize) -> String {
         Effect::Pause => "pause of",
         _ => "partition around",
     };
+    if struck.seen == 0 {
+        return format!("{fault} {names}");
+    }
     let deed = match trigger.kind {
         Kind::Call => "called",
         Kind::Create => "created",

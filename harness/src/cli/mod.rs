@@ -169,7 +169,7 @@ mod tests {
     fn known_anomalies_keeps_its_earlier_name() {
         for name in ["known-anomalies", "findings"] {
             let parsed = parse(vec!["harness".into(), name.into()]);
-            assert!(matches!(parsed, Ok(Subcommand::Findings(_))), "{name}");
+            assert!(matches!(parsed, Ok((Subcommand::Findings(_), _))), "{name}");
         }
     }
 

@@ -3,7 +3,7 @@
 use test_runner::Requirement::{Etcd, Simulation};
 use test_runner::Test;
 
-use crate::events::{STORE, history, run};
+use crate::events::{STORE, history, repeated_with, run};
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
@@ -107,18 +107,10 @@ fn an_episode_can_wait_for_the_recovery() {
 }
 
 fn a_run_that_stops_early_is_the_same_until_then() {
-    let history = |more: &str| {
-        let (dir, _) = run(
-            &format!("{STORE} --time-limit=5s --await-recovery{more}"),
-            &["500ms for 300ms: kill one"],
-            0,
-        );
-        let text = std::fs::read_to_string(format!("{}/history.jsonl", dir.only_run().path()))
-            .expect("it has a history");
-        Vec::from_iter(text.lines().map(str::to_owned))
-    };
-    let whole = history("");
-    let short = history(" --stop-at=2500ms");
+    let options = format!("{STORE} --time-limit=5s --await-recovery");
+    let (dir, _) = run(&options, &["500ms for 300ms: kill one"], 0);
+    let whole = history(&dir.only_run());
+    let short = history(&repeated_with(&dir, "stop-at = '2500ms'").only_run());
     assert!(short.len() * 4 < whole.len() * 3);
     assert_eq!(short[..whole.len() / 3], whole[..whole.len() / 3]);
 }

@@ -62,6 +62,16 @@ pub(crate) fn run(options: &str, steps: &[&str], code: i32) -> (TestFolder, Ende
     (dir, ended)
 }
 
+/// Repeats the valid run in `dir` with a further line in the `[options]` of its scenario, where internal options may stand.
+pub(crate) fn repeated_with(dir: &TestFolder, option: &str) -> TestFolder {
+    let scenario = dir.only_run().text("scenario.toml");
+    let again = TestFolder::new();
+    let scenario = scenario.replace("[options]\n", &format!("[options]\n{option}\n"));
+    fs::write(again.path().join("again.toml"), scenario).expect("the folder is ours");
+    again.expect_run(0, &["--scenario=again.toml"]);
+    again
+}
+
 pub(crate) fn history(run: &RunFolder) -> Vec<Value> {
     let text = run.text("history.jsonl");
     text.lines().map(|line| serde_json::from_str(line).expect("each line is an object")).collect()
@@ -71,7 +81,7 @@ pub(crate) fn history(run: &RunFolder) -> Vec<Value> {
 fn a_run_is_the_same_up_to_its_strike() {
     let options = format!("{STORE} --system=etcd --time-limit=5s --snapshot-entries=30");
     let (plain, _) = run(&options, &[], 0);
-    let (observed, _) = run(&format!("{options} --observe={{}}"), &[], 0);
+    let observed = repeated_with(&plain, "observe = '{}'");
     let calls = |dir: &TestFolder| dir.only_run().json("world.json")["hash"].clone();
     assert_eq!(calls(&plain), calls(&observed));
     let events = observed.only_run().json("events.json");

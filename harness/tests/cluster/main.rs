@@ -73,6 +73,7 @@ mod simulated;
 mod simulated_host;
 mod simulated_watchers;
 mod small_raft;
+mod storms;
 mod templates;
 mod upgrades;
 mod valid_runs;
@@ -129,6 +130,7 @@ fn tests() -> Vec<test_runner::Test> {
         reruns::tests(),
         living_with_findings::tests(),
         small_raft::tests(),
+        storms::tests(),
         named_faults::tests(),
         simulated::tests(),
         disk_bugs::tests(),

@@ -13,6 +13,7 @@ pub(crate) fn tests() -> Vec<Test> {
     let test = |name, body: fn()| Test::full(name, &[Simulation], body);
     vec![
         test("small_raft::a_hold_ends_at_the_election", a_hold_ends_at_the_election),
+        test("small_raft::a_storm_shrinks_to_a_few_steps", a_storm_shrinks_to_a_few_steps),
         test(
             "small_raft::a_search_finds_a_mistake_in_elections",
             a_search_finds_a_mistake_in_elections,
@@ -64,4 +65,14 @@ fn a_search_finds_a_mistake_in_elections() {
     let hunt =
         "hunt --jobs 1 --findings 1 --explain-budget 0s --settings mistake=vote-by-last-term";
     Raft::build().expect(1, hunt, &[]);
+}
+
+fn a_storm_shrinks_to_a_few_steps() {
+    let raft = Raft::build();
+    let run = "run --nodes 3 --faults none --rate 20 --keys 1 --time-limit 61s --waive control \
+               --settings mistake=old-leader-obeyed";
+    raft.expect(1, run, &["--step=300ms for 60s: hold storm, 200ms"]);
+    let shrunk = raft.0.expect_run(0, &["shrink", "results/latest", "--runs=1"]);
+    let holds = shrunk.stdout.lines().filter(|line| line.contains(": hold n")).count();
+    assert!((1..=20).contains(&holds), "{}", shrunk.stdout);
 }

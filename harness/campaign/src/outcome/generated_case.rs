@@ -118,7 +118,7 @@ mod tests {
                 "rate": "20", "settings": "j=off,w=1", "setup": "drawn,sessions=60/200",
                 "time-limit": "9s", "world": "sealed",
             },
-            "steps": ["3s 5ms for 100ms: kill one, after sync"],
+            "steps": ["3s 5ms for 100ms: kill one, after sync 1"],
         });
         let trial = GeneratedCase::deserialize(&stored).unwrap();
         assert!(

@@ -334,12 +334,10 @@ impl<'a> Draw<'a> {
         match self.sites().filter(|_| self.parent.is_none()) {
             _ if self.unjudged.is_some() => Purpose::Verdict,
             _ if is_storm_due && rng.random_ratio(5, 6) => Purpose::Storm,
-            _ if !measures_failover && let Some(basic) = self.next_basic(&basics::FURTHER) => {
-                Purpose::Basic(basic)
-            }
             _ if is_outage_due && outage < self.length_max => {
                 Purpose::Outage(outage.max(corpus.measured.failover() * 3 / 2))
             }
+            _ if let Some(basic) = self.next_basic(&basics::FURTHER) => Purpose::Basic(basic),
             Some(_) if !corpus.survey.is_complete => Purpose::Survey(corpus.survey.episodes),
             Some(_) if self.plan.space.nodes_max() >= 3 && rng.random_ratio(1, 5) => {
                 Purpose::CatchUp

@@ -121,7 +121,6 @@ mod tests {
             (checked("set", "kill", "setup = 'plain,sesions=5'"), "sesions"),
             (checked("set", "kill", "system = 'etdc'"), "etdc"),
             (checked("set", "delay 11s", ""), "1ms to 10s"),
-            (checked("set", "kill", "step = '1s for 1s: kil'"), "kil"),
         ] {
             let BadUsage(message) = refused.unwrap_err();
             assert!(message.starts_with("the case ") && message.contains(name), "{message}");

@@ -110,7 +110,7 @@ fn end_holds() -> Result<Vec<String>, RequestError> {
     while let stalls @ [_, ..] = &requests::send::<Vec<Stall>>(&Request::EndStalls)?[..] {
         steps.extend(stalls.iter().map(|&Stall { link: (sender, receiver), from, until }| {
             let [from, until] = [from, until].map(|nanoseconds| nanoseconds / 1_000_000);
-            format!("{from}ms for {}ms: hold n{sender} to n{receiver}", (until - from).max(1))
+            format!("{from}ms for {}ms: hold n{sender} to n{receiver}", until - from)
         }));
     }
     Ok(steps)

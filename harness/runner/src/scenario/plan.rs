@@ -121,6 +121,7 @@ fn heal_together(earlier: &Step, later: &Step) -> bool {
         && ![HOLD, PARTITION].contains(later.fault.kind)
         && has_fixed_time(earlier)
         && has_fixed_time(later)
+        && earlier.fault.storm().is_some() == later.fault.storm().is_some()
         && !are_apart()
 }
 

@@ -9,6 +9,7 @@ use std::time::Duration;
 use crate::FixedPlaces;
 use crate::events::Observe;
 use crate::halt::Halt;
+use crate::storms::Listed;
 use crate::triggers::Effect;
 use crate::triggers::Strike;
 
@@ -63,6 +64,8 @@ pub struct Setup {
     /// Whether all `strikes` wait for [`Request::ArmStrike`](crate::requests::Request::ArmStrike), and not only those
     /// with `of same`.
     pub holds_strikes: bool,
+    /// The decisions of storms, as far as they are given.
+    pub listed: Listed,
     /// Asks for records of events.
     pub observe: Option<Observe>,
     /// Folders that never change. Each appears read-only in [`IMAGES`](crate::IMAGES) under its base name, wherever it

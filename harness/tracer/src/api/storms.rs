@@ -6,6 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::requests::Link;
 
+/// The time for which a node stays down in a storm. It must be back while its promise still matters.
+pub const DOWN: Duration = Duration::from_millis(2);
+
 /// The inputs of a storm.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Storm {
@@ -22,8 +25,17 @@ pub struct Storm {
 pub struct Stall {
     /// The link.
     pub link: Link,
-    /// A time between the last message that passed and the first that did not.
+    /// The time from which no message passes.
     pub from: u64,
     /// The time at which the messages went on.
     pub until: u64,
+}
+
+/// The decisions that storms follow in place of their own. Times are nanoseconds since the beginning of the run.
+#[derive(Debug, Clone, Default)]
+pub struct Listed {
+    /// The stalls; none lets a storm decide.
+    pub stalls: Option<Vec<Stall>>,
+    /// The time and the node of each crash; none lets a storm decide.
+    pub crashes: Option<Vec<(u64, u16)>>,
 }

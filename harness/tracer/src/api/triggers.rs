@@ -244,7 +244,7 @@ pub struct Struck {
     pub index: usize,
     /// The triggered fault.
     pub strike: Strike,
-    /// Number of matching events.
+    /// Number of matching events; zero for a listed crash of a storm, which waits for its time alone.
     pub seen: u64,
     /// The fault, or the reason why there was none.
     pub hit: Result<Hit, String>,

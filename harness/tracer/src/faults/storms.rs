@@ -6,12 +6,10 @@ use crate::WorldError;
 use crate::events::Kind;
 use crate::faults::triggered_faults::Occurrence;
 use crate::network::storms::{Crash, Crashes, Stalls};
-use crate::storms::{Stall, Storm};
+use crate::storms::{DOWN, Stall, Storm};
 use crate::tracer::world::World;
 use crate::triggers::{Effect, Strike, Trigger};
 
-/// The time for which a crashed node stays down. It must be back while its promise still matters.
-const DOWN: Duration = Duration::from_millis(2);
 /// Maximum number of stalls in one answer.
 const PAGE: usize = 400;
 
@@ -22,12 +20,15 @@ impl World {
         storm: &Storm,
         crash: Option<Effect>,
     ) -> Result<(), String> {
-        let (now, network) = (self.clock.now, &mut self.network);
+        let (now, network) = (self.clock.now - self.network.began, &mut self.network);
         match crash {
             Some(effect) if network.crashes.is_none() => {
-                network.crashes = Some(Crashes::new(storm, effect, now));
+                network.crashes =
+                    Some(Crashes::new(storm, effect, network.listed.crashes.take(), now));
             }
-            None if network.stalls.is_none() => network.stalls = Some(Stalls::new(storm, now)),
+            None if network.stalls.is_none() => {
+                network.stalls = Some(Stalls::new(storm, network.listed.stalls.clone(), now))
+            }
             _ => return Err("another storm of this kind is active".to_owned()),
         }
         Ok(())
@@ -35,34 +36,30 @@ impl World {
 
     /// Ends the stalls of a storm. Returns the oldest of those that were not fetched yet.
     pub(crate) fn end_stalls(&mut self) -> Vec<Stall> {
-        let began = self.triggered_faults.began.unwrap_or(0);
         let ended = self.network.end_stalls(self.clock.now);
-        let since_begin =
-            |it: Stall| Stall { from: it.from - began, until: it.until - began, ..it };
-        ended.drain(..ended.len().min(PAGE)).map(since_begin).collect()
+        ended.drain(..ended.len().min(PAGE)).collect()
     }
 
-    /// Performs the crash that a storm has decided on, as a triggered fault. So the first program records it, and
-    /// starts the node again.
+    /// Performs the crashes that are due in a storm, as triggered faults. So the first program records them, and
+    /// starts the nodes again.
     pub(crate) fn crash_in_storm(&mut self) -> Result<(), WorldError> {
-        let Some(crashes) = &mut self.network.crashes else { return Ok(()) };
-        let Some(Crash { effect, link: (node, peer), messages, seed }) = crashes.due.take() else {
-            return Ok(());
-        };
-        if self.nodes.get(&node).is_none_or(|node| node.main.is_none()) {
-            return Ok(());
+        while let Some(crashes) = &mut self.network.crashes
+            && let Some(Crash { effect, node, peer, seed }) =
+                crashes.take_due(self.clock.now - self.network.began)
+        {
+            let is_torn = effect == Effect::PowerLoss && seed.is_multiple_of(2);
+            let trigger = Trigger { node: Some(node), is_torn, ..Trigger::after(Kind::Message) };
+            let strike = Strike { trigger, effect, from: Duration::ZERO, length: DOWN, seed };
+            let name = peer.map(|peer| format!("n{peer}")).unwrap_or_default();
+            let event = Occurrence { node, thread: None, kind: Kind::Message, name };
+            if self.nodes.get(&node).is_some_and(|node| node.main.is_some())
+                && let Some(index) =
+                    self.triggered_faults.add_due(strike, event, peer.is_some().into())
+            {
+                crashes.count += 1;
+                self.trigger_fault(index)?;
+            }
         }
-        let trigger = Trigger {
-            number: messages,
-            node: Some(node),
-            is_torn: effect == Effect::PowerLoss && seed.is_multiple_of(2),
-            ..Trigger::after(Kind::Message)
-        };
-        let strike = Strike { trigger, effect, from: Duration::ZERO, length: DOWN, seed };
-        let event =
-            Occurrence { node, thread: None, kind: Kind::Message, name: format!("n{peer}") };
-        let Some(index) = self.triggered_faults.add_due(strike, event) else { return Ok(()) };
-        crashes.count += 1;
-        self.trigger_fault(index)
+        Ok(())
     }
 }

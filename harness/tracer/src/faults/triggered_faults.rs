@@ -183,11 +183,11 @@ impl TriggeredFaults {
 
     /// Adds a triggered fault whose event has come, and returns its index. `None` if faults have ended, because nobody
     /// would heal it then.
-    pub(crate) fn add_due(&mut self, fault: Strike, event: Occurrence) -> Option<usize> {
+    pub(crate) fn add_due(&mut self, fault: Strike, event: Occurrence, seen: u64) -> Option<usize> {
         if self.has_ended {
             return None;
         }
-        let (seen, stage) = (fault.trigger.number, Stage::Due(event, None));
+        let stage = Stage::Due(event, None);
         self.pending.push(Pending { fault, from: 0, seen, stage, is_held: false, same: None });
         Some(self.pending.len() - 1)
     }

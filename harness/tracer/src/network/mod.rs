@@ -28,7 +28,7 @@ use std::os::fd::OwnedFd;
 use nix::sys::epoll::{Epoll, EpollCreateFlags};
 
 use crate::requests::Link;
-use crate::storms::Stall;
+use crate::storms::{Listed, Stall};
 use crate::tracer::tables::Id;
 pub(crate) use capture::Capture;
 use connection::{Connection, Side};
@@ -52,9 +52,15 @@ enum Event {
 pub(crate) struct Network {
     pub(crate) links: Links,
     pub(crate) capture: Option<Capture>,
+    /// The time at which the run began, from which the times of storms count.
+    pub(crate) began: u64,
+    /// The decisions that storms follow, as far as they are given.
+    pub(crate) listed: Listed,
     /// The active parts of an election storm.
     pub(crate) stalls: Option<storms::Stalls>,
     pub(crate) crashes: Option<storms::Crashes>,
+    /// The entries of the agenda for the ends of stalls.
+    stalled: BTreeSet<(u64, Event)>,
     /// The stalls of a storm that has ended, until the first program has fetched them.
     ended_stalls: Vec<Stall>,
     /// For each node, the other node from which something has arrived last.
@@ -99,10 +105,13 @@ fn error<T>(errno: i32) -> io::Result<T> {
 }
 
 impl Network {
-    pub(crate) fn new(seed: u64, capture: Option<Capture>) -> io::Result<Network> {
+    pub(crate) fn new(seed: u64, listed: Listed, capture: Option<Capture>) -> io::Result<Network> {
         Ok(Network {
             links: Links::new(seed),
             capture,
+            began: 0,
+            listed,
+            stalled: BTreeSet::new(),
             stalls: None,
             crashes: None,
             ended_stalls: Vec::new(),
@@ -155,7 +164,8 @@ impl Network {
 
     /// The time of the next event.
     pub(crate) fn next_event(&self) -> Option<u64> {
-        self.agenda.first().map(|(time, _)| *time)
+        let crash = self.crashes.as_ref().and_then(|it| Some(self.began + it.next_time()?));
+        self.agenda.first().map(|(time, _)| *time).into_iter().chain(crash).min()
     }
 
     /// Notes that a thread has run, and has made at most `calls` writes.
@@ -194,38 +204,45 @@ impl Network {
     /// Keeps the data on exactly these links back, and delivers the data of other links.
     pub(crate) fn hold_links(&mut self, now: u64, links: BTreeSet<(u16, u16)>) {
         self.links.held = links;
-        self.retry_overdue(now);
-    }
-
-    fn retry_overdue(&mut self, now: u64) {
         self.agenda.extend(std::mem::take(&mut self.overdue).into_iter().map(|event| (now, event)));
     }
 
     /// Whether a hold or a storm keeps an arrival on this link back. If so, the event happens again later.
     fn keeps_back(&mut self, now: u64, link: Link, event: Event) -> bool {
-        if !self.links.held.contains(&link) {
-            let stalls = self.stalls.as_mut();
-            let Some(until) = stalls.and_then(|it| it.stalled_until(now, link)) else {
-                return false;
-            };
-            self.agenda.insert((until, event));
+        if self.links.held.contains(&link) {
+            self.overdue.insert(event);
+            return true;
         }
-        self.overdue.insert(event);
-        true
+        let until = self.stalls.as_mut().and_then(|it| it.stalled_until(now - self.began, link));
+        let entry = until.map(|until| (self.began + until, event));
+        self.stalled.extend(entry);
+        self.agenda.extend(entry);
+        entry.is_some()
+    }
+
+    /// Decides again on the arrivals that a storm has kept back. An outdated entry of the agenda would end a thread's
+    /// turn, so the run would differ from one with listed stalls.
+    fn retry_stalled(&mut self, now: u64) {
+        for (until, event) in std::mem::take(&mut self.stalled) {
+            if until > now && self.agenda.remove(&(until, event)) {
+                self.agenda.insert((now, event));
+            }
+        }
     }
 
     /// Shows a message that a program has sent to the storms.
     fn note_message(&mut self, now: u64, link: Link) {
-        self.crashes.iter_mut().for_each(|crashes| crashes.note_message(now, link));
-        if self.stalls.as_mut().is_some_and(|stalls| stalls.note_message(now, link)) {
-            self.retry_overdue(now);
+        self.crashes.iter_mut().for_each(|crashes| crashes.note_message(now - self.began, link));
+        if self.stalls.as_mut().is_some_and(|stalls| stalls.note_message(now - self.began, link)) {
+            self.retry_stalled(now);
         }
     }
 
     /// Opens the links that a storm has stalled. Returns the stalls of the storms that have ended.
     pub(crate) fn end_stalls(&mut self, now: u64) -> &mut Vec<Stall> {
-        self.ended_stalls.extend(self.stalls.take().into_iter().flat_map(|it| it.end(now)));
-        self.retry_overdue(now);
+        self.ended_stalls
+            .extend(self.stalls.take().into_iter().flat_map(|it| it.end(now - self.began)));
+        self.retry_stalled(now);
         &mut self.ended_stalls
     }
 

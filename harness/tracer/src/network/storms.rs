@@ -9,6 +9,9 @@
 //! entries, and nodes that forget a promise. Independent links produce the first two far more often than partitions
 //! do. The policy sees only which node sends to which, and when a node has synced, so it needs no knowledge of a
 //! protocol. Background traffic on an idle link only causes a further draw.
+//!
+//! Every decision takes effect at a whole millisecond, and the network treats it like a listed one. So a storm that
+//! follows the list of an earlier storm's decisions repeats that run exactly. Times count from the beginning of the run.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,8 +29,14 @@ const SILENCE: f64 = 0.5;
 const CRASH_CHANCE: f64 = 0.3;
 /// The shortest time for which the leader is cut off, in failovers, unless a draw opens its links.
 const CUT_MIN: f64 = 1.75;
-/// Maximum number of stalls that a storm remembers.
-const STALLS_MAX: usize = 10_000;
+/// Maximum number of stalls on one link.
+const STALLS_MAX: usize = 100_000;
+
+const MILLISECOND: u64 = 1_000_000;
+
+fn next_millisecond(time: u64) -> u64 {
+    (time / MILLISECOND + 1) * MILLISECOND
+}
 
 /// Guesses from the traffic when an election begins, and which node leads.
 #[derive(Debug)]
@@ -72,16 +81,14 @@ impl Traffic {
     }
 }
 
-/// The fate of one link until the next draw.
+/// A stall that a draw has decided on, and that has kept no message back yet.
 #[derive(Debug)]
 struct Fate {
     /// Number of messages that still pass.
     passes: u32,
+    /// The start of the stall if no further message passes.
+    from: u64,
     length: u64,
-    /// The time of the draw, or of the last message that passed.
-    open_at: u64,
-    /// The time at which the first message was kept back.
-    stalled_at: Option<u64>,
 }
 
 /// The parameters of one storm. Each storm draws its own, because different bugs need different ones.
@@ -120,11 +127,14 @@ pub(crate) struct Stalls {
     /// The node that was cut off last, and the time until which no draw opens its links.
     last_cut: Option<(u16, u64)>,
     fates: BTreeMap<Link, Fate>,
-    ended: Vec<Stall>,
+    /// The stalls to follow in place of fates.
+    listed: Option<Vec<Stall>>,
+    /// For each link, the stalls that have kept a message back, the oldest first.
+    made: BTreeMap<Link, Vec<Stall>>,
 }
 
 impl Stalls {
-    pub(crate) fn new(storm: &Storm, now: u64) -> Stalls {
+    pub(crate) fn new(storm: &Storm, listed: Option<Vec<Stall>>, now: u64) -> Stalls {
         let mut random = ChaCha8Rng::seed_from_u64(storm.seed);
         Stalls {
             traffic: Traffic::new(storm, now),
@@ -133,34 +143,48 @@ impl Stalls {
             next_cut: now,
             last_cut: None,
             fates: BTreeMap::new(),
-            ended: Vec::new(),
+            listed,
+            made: BTreeMap::new(),
         }
     }
 
-    /// Notes that a message was sent. Returns whether stalled links may have opened.
+    /// Notes that a message was sent. Returns whether the ends of stalls may have moved.
     pub(super) fn note_message(&mut self, now: u64, link: Link) -> bool {
-        let begins_election = self.traffic.begins_election(now, link);
-        if begins_election {
+        if self.listed.is_some() {
+            return false;
+        }
+        if self.traffic.begins_election(now, link) {
             self.draw(now);
         } else if now >= self.next_cut {
             self.cut_off_leader(now);
+        } else {
+            return false;
         }
-        begins_election
+        true
+    }
+
+    fn active(&mut self, now: u64, link: Link) -> Option<&mut Stall> {
+        self.made.get_mut(&link)?.last_mut().filter(|stall| now < stall.until)
     }
 
     /// Gives links new fates: each opens, or stalls after a few more messages.
     fn draw(&mut self, now: u64) {
+        let from = next_millisecond(now);
         for link in Vec::from_iter(self.traffic.sent.keys().copied()) {
             let is_cut = |(node, until)| now < until && [link.0, link.1].contains(&node);
-            if self.last_cut.is_some_and(is_cut) || self.fates.contains_key(&link) && self.random.random_bool(self.style.keep_chance) {
+            let has_fate = self.fates.contains_key(&link) || self.active(now, link).is_some();
+            if self.last_cut.is_some_and(is_cut)
+                || has_fate && self.random.random_bool(self.style.keep_chance)
+            {
                 continue;
             }
-            self.open(link, now);
+            self.fates.remove(&link);
+            self.active(now, link).into_iter().for_each(|stall| stall.until = from);
             if self.random.random_bool(self.style.stall_chance) {
                 let passes = self.random.random_range(0..=self.style.passes_max);
-                let length =
-                    self.traffic.failovers(self.random.random_range(0.0..self.style.length_max));
-                self.fates.insert(link, Fate { passes, length, open_at: now, stalled_at: None });
+                let length = self.random.random_range(0.0..self.style.length_max);
+                self.fates
+                    .insert(link, Fate { passes, from, length: self.traffic.failovers(length) });
             }
         }
     }
@@ -171,72 +195,71 @@ impl Stalls {
         let Some(leader) = self.traffic.leader() else { return };
         let has_survived = self.last_cut.is_some_and(|(node, _)| node == leader);
         let firm = self.traffic.failovers(if has_survived { CUT_MIN } else { 0.0 });
-        let period = self.traffic.failovers(self.style.cut_period * self.random.random_range(0.5..1.5));
+        let period =
+            self.traffic.failovers(self.style.cut_period * self.random.random_range(0.5..1.5));
         self.last_cut = Some((leader, now + firm));
         self.next_cut = now + period.max(firm + period / 2);
         let length = self.traffic.failovers(self.style.length_max.max(CUT_MIN));
-        for &link in self.traffic.sent.keys().filter(|(from, to)| [from, to].contains(&&leader)) {
-            let fate = Fate { passes: 0, length, open_at: now, stalled_at: None };
-            match self.fates.get_mut(&link) {
-                Some(Fate { stalled_at: Some(since), length: own, .. }) if *since + *own > now => {
-                    *own = now - *since + length;
-                }
-                _ => {
-                    let old = self.fates.insert(link, fate);
-                    remember(&mut self.ended, link, old, now);
-                }
+        let links = self.traffic.sent.keys().filter(|link| [link.0, link.1].contains(&leader));
+        for link in Vec::from_iter(links.copied()) {
+            self.fates.remove(&link);
+            match self.active(now, link) {
+                Some(stall) => stall.until = next_millisecond(now + length),
+                None => drop(
+                    self.fates
+                        .insert(link, Fate { passes: 0, from: next_millisecond(now), length }),
+                ),
             }
         }
     }
 
     /// Decides on a message that is about to arrive. Returns the time until which its link stalls, if it does.
     pub(super) fn stalled_until(&mut self, now: u64, link: Link) -> Option<u64> {
-        let fate = self.fates.get_mut(&link)?;
-        if let Some(passes) = fate.passes.checked_sub(1) {
-            (fate.passes, fate.open_at) = (passes, now);
-            return None;
+        if let Some(stall) = self.active(now, link) {
+            return Some(stall.until);
         }
-        let until = *fate.stalled_at.get_or_insert(now) + fate.length;
-        if until <= now {
-            self.open(link, now);
+        let stall = match &self.listed {
+            Some(listed) => {
+                *listed.iter().find(|it| it.link == link && (it.from..it.until).contains(&now))?
+            }
+            None => self.meet_fate(now, link)?,
+        };
+        let made = self.made.entry(link).or_default();
+        match made.last_mut() {
+            Some(earlier) if earlier.until >= stall.from => earlier.until = stall.until,
+            _ => made.push(stall),
         }
-        (until > now).then_some(until)
+        Some(stall.until)
     }
 
-    fn open(&mut self, link: Link, now: u64) {
-        remember(&mut self.ended, link, self.fates.remove(&link), now);
+    /// Lets a message pass, or begins the stall of its link.
+    fn meet_fate(&mut self, now: u64, link: Link) -> Option<Stall> {
+        let fate = self.fates.get_mut(&link)?;
+        if fate.passes > 0 || now < fate.from {
+            (fate.passes, fate.from) = (fate.passes.saturating_sub(1), next_millisecond(now));
+            return None;
+        }
+        let Fate { from, length, .. } = self.fates.remove(&link)?;
+        let has_room = self.made.get(&link).is_none_or(|made| made.len() < STALLS_MAX);
+        has_room.then_some(Stall { link, from, until: next_millisecond(now + length) })
     }
 
     /// Ends the storm. Returns the stalls that have kept a message back, in the order of their starts.
-    pub(crate) fn end(mut self, now: u64) -> Vec<Stall> {
-        for (link, fate) in std::mem::take(&mut self.fates) {
-            remember(&mut self.ended, link, Some(fate), now);
-        }
-        self.ended.sort_by_key(|stall| stall.from);
-        self.ended
+    pub(super) fn end(self, now: u64) -> Vec<Stall> {
+        let mut all = Vec::from_iter(self.made.into_values().flatten());
+        all.iter_mut().for_each(|stall| stall.until = stall.until.min(next_millisecond(now)));
+        all.sort_by_key(|stall| stall.from);
+        all
     }
 }
 
-/// Adds a fate that has ended to the stalls, if it has kept a message back.
-fn remember(stalls: &mut Vec<Stall>, link: Link, fate: Option<Fate>, now: u64) {
-    let Some(Fate { length, open_at, stalled_at: Some(stalled_at), .. }) = fate else { return };
-    let (from, until) = (open_at.midpoint(stalled_at), now.min(stalled_at + length));
-    let has_room = stalls.len() < STALLS_MAX;
-    match stalls.iter_mut().rfind(|stall| stall.link == link) {
-        Some(earlier) if earlier.until >= from => earlier.until = until,
-        _ if has_room => stalls.push(Stall { link, from, until }),
-        _ => {}
-    }
-}
-
-/// A crash that a storm has decided on.
+/// A crash that is due in a storm.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Crash {
     pub(crate) effect: Effect,
-    /// The link of the node's last message.
-    pub(crate) link: Link,
-    /// Number of messages that the node has just sent.
-    pub(crate) messages: u64,
+    pub(crate) node: u16,
+    /// The node to which it has made its promise; none for a listed crash.
+    pub(crate) peer: Option<u16>,
     pub(crate) seed: u64,
 }
 
@@ -244,25 +267,34 @@ pub(crate) struct Crash {
 #[derive(Debug)]
 pub(crate) struct Crashes {
     traffic: Traffic,
-    random: ChaCha8Rng,
+    seed: u64,
+    /// None if the crashes are listed.
+    random: Option<ChaCha8Rng>,
     effect: Effect,
     /// The nodes that have synced since their last message.
     synced: BTreeSet<u16>,
     /// The nodes that have made a promise since the latest election began.
     promised: BTreeSet<u16>,
-    pub(crate) due: Option<Crash>,
+    /// The times and nodes of the next crashes, with the peers of their promises.
+    planned: BTreeMap<(u64, u16), Option<u16>>,
     pub(crate) count: u64,
 }
 
 impl Crashes {
-    pub(crate) fn new(storm: &Storm, effect: Effect, now: u64) -> Crashes {
+    pub(crate) fn new(
+        storm: &Storm,
+        effect: Effect,
+        listed: Option<Vec<(u64, u16)>>,
+        now: u64,
+    ) -> Crashes {
         Crashes {
             traffic: Traffic::new(storm, now),
-            random: ChaCha8Rng::seed_from_u64(storm.seed),
+            seed: storm.seed,
+            random: listed.is_none().then(|| ChaCha8Rng::seed_from_u64(storm.seed)),
             effect,
             synced: BTreeSet::new(),
             promised: BTreeSet::new(),
-            due: None,
+            planned: listed.into_iter().flatten().map(|crash| (crash, None)).collect(),
             count: 0,
         }
     }
@@ -271,23 +303,32 @@ impl Crashes {
         self.synced.insert(node);
     }
 
-    pub(super) fn note_message(&mut self, now: u64, link: Link) {
-        if !self.traffic.sent.contains_key(&link) {
+    pub(super) fn note_message(&mut self, now: u64, link @ (node, peer): Link) {
+        let Some(random) = self.random.as_mut().filter(|_| self.traffic.sent.contains_key(&link))
+        else {
             return;
-        }
+        };
         if self.traffic.begins_election(now, link) {
             self.promised.clear();
         }
-        if let Some(crash) = self.due.as_mut().filter(|crash| crash.link.0 == link.0) {
-            (crash.link, crash.messages) = (link, crash.messages + 1);
-        } else if self.synced.remove(&link.0) {
-            let is_of_election = self.promised.insert(link.0)
-                && now - self.traffic.latest_election < self.traffic.failovers(SILENCE);
-            if is_of_election && self.random.random_bool(CRASH_CHANCE) {
-                let seed = self.random.random();
-                self.due = Some(Crash { effect: self.effect, link, messages: 1, seed });
-            }
+        if self.synced.remove(&node)
+            && self.promised.insert(node)
+            && now - self.traffic.latest_election < self.traffic.failovers(SILENCE)
+            && random.random_bool(CRASH_CHANCE)
+        {
+            self.planned.insert((next_millisecond(now), node), Some(peer));
         }
+    }
+
+    /// The time of the next crash.
+    pub(super) fn next_time(&self) -> Option<u64> {
+        self.planned.first_key_value().map(|((time, _), _)| *time)
+    }
+
+    pub(crate) fn take_due(&mut self, now: u64) -> Option<Crash> {
+        let ((time, node), peer) =
+            self.planned.first_entry().filter(|it| it.key().0 <= now)?.remove_entry();
+        Some(Crash { effect: self.effect, node, peer, seed: self.seed ^ (time / MILLISECOND) })
     }
 }
 
@@ -305,24 +346,24 @@ mod tests {
 
     #[test]
     fn the_node_that_sends_to_all_is_cut_off_and_its_stalls_are_listed() {
-        let mut stalls = Stalls::new(&storm(1), 0);
+        let mut stalls = Stalls::new(&storm(1), None, 0);
         stalls.next_cut = 20 * MS;
         for (time, link) in [(10, (2, 1)), (10, (2, 3)), (20, (1, 2))] {
-            assert!(!stalls.note_message(time * MS, link));
+            stalls.note_message(time * MS, link);
         }
         assert_eq!(stalls.stalled_until(30 * MS, (1, 3)), None);
         assert_eq!(stalls.stalled_until(30 * MS, (2, 0)), None, "clients are never stalled");
         assert!(stalls.stalled_until(30 * MS, (2, 3)).is_some_and(|until| until >= 180 * MS));
-        assert_eq!(stalls.end(40 * MS), [Stall { link: (2, 3), from: 25 * MS, until: 40 * MS }]);
+        assert_eq!(stalls.end(40 * MS), [Stall { link: (2, 3), from: 21 * MS, until: 41 * MS }]);
     }
 
     #[test]
     fn the_two_directions_of_a_link_have_independent_fates() {
         let fates = |seed| {
-            let mut stalls = Stalls::new(&storm(seed), 0);
+            let mut stalls = Stalls::new(&storm(seed), None, 0);
             assert!(stalls.note_message(50 * MS, (1, 2)));
             [(1, 2), (2, 1)]
-                .map(|link| (0..8).any(|_| stalls.stalled_until(51 * MS, link).is_some()))
+                .map(|link| (51..60).any(|time| stalls.stalled_until(time * MS, link).is_some()))
         };
         assert_eq!(BTreeSet::from_iter((0..40).map(fates)).len(), 4);
     }
@@ -331,7 +372,7 @@ mod tests {
     fn only_a_message_after_a_sync_in_an_election_leads_to_a_crash() {
         let crashes = |has_synced: bool, delay: u64| {
             let crashes_with = |seed: &u64| {
-                let mut crashes = Crashes::new(&storm(*seed), Effect::Kill, 0);
+                let mut crashes = Crashes::new(&storm(*seed), Effect::Kill, None, 0);
                 crashes.note_message(50 * MS, (1, 2));
                 // The link stays busy, so that it begins no election itself.
                 (0..delay).for_each(|time| crashes.note_message((51 + time) * MS, (2, 1)));
@@ -339,7 +380,7 @@ mod tests {
                     crashes.note_sync(2);
                 }
                 crashes.note_message((51 + delay) * MS, (2, 1));
-                crashes.due.is_some_and(|crash| crash.link == (2, 1))
+                crashes.take_due(u64::MAX).is_some_and(|crash| crash.node == 2)
             };
             (0..100).filter(crashes_with).count()
         };

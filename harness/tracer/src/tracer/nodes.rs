@@ -157,6 +157,7 @@ impl World {
             Request::Begin => {
                 self.triggered_faults.begin(now);
                 self.log_lengths.began = now;
+                self.network.began = now;
                 Ok(Value::Null)
             }
             Request::Role(node, name) => {

@@ -177,7 +177,7 @@ impl World {
         let enclosure = enclosure::enter(&options.folder, setup, schedule.processors() as usize)?;
         let fixed = setup.fixed_places.clone().unwrap_or_default();
         enclosure.enter_own_proc()?;
-        let network = Network::new(options.seed, capture);
+        let network = Network::new(options.seed, setup.listed.clone(), capture);
         let relay = Relay::new(options.shows_output, &options.folder);
         let program = Program {
             file: fixed.simulated_path(&options.program),

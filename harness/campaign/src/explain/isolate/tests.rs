@@ -100,3 +100,21 @@ fn a_step_does_not_depend_on_the_step_that_chose_its_node() {
     assert_eq!(target("2s for 1s: pause leader", 0).as_deref(), Some("leader"));
     assert_eq!(target("2s for 1s: pause leader", 1).as_deref(), Some("one"));
 }
+
+#[test]
+fn an_experiment_without_faults_counts_for_another_finding_if_it_has_its_settings_and_load() {
+    let asks_for_faultless_run = |other: RunSpec| {
+        let variations = variations(&["6s for 1s: partition"]);
+        let first = FailedExperiment { folder: "run".into(), faults: had(&variations.spec).faults };
+        let oracle = Oracle::new(vec![Signature::example(LOST)], FaultEffects::Required);
+        let mut isolation = Isolation::of(oracle, variations, first);
+        let passed = vec![(other, Evidence::example(&[], &[])); TRIES];
+        isolation.count_fault_free(&passed, &Accepted::default());
+        isolation.spec(&isolation.trigger().unwrap_err()).steps.is_empty()
+    };
+    let same = RunSpec::default;
+    assert!(!asks_for_faultless_run(same()));
+    for other in [same().settings("sync=on"), same().rate(1.0), same().workload("set")] {
+        assert!(asks_for_faultless_run(other));
+    }
+}

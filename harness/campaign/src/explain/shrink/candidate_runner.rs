@@ -153,14 +153,21 @@ impl<'a> CandidateRunner<'a> {
             let open = Forecast::upcoming_candidates(&self.answers, start, failure, needs);
             let Some((_, first)) = open.first() else { break };
             let seed = self.smallest.as_ref().unwrap_or(first).seed.unwrap_or_default();
-            let tries = 0..u64::from(self.limits.tries);
+            // With another seed, the decisions of a listed storm would not fit the elections.
+            let is_listed = self
+                .smallest
+                .as_ref()
+                .unwrap_or(start)
+                .steps
+                .iter()
+                .any(|step| step.fault.is_listed_storm());
+            let tries = if is_listed { 1 } else { self.limits.tries };
             let mut waiting = open.iter().flat_map(|(_, candidate)| {
-                tries.clone().map(move |number| with_seed(candidate, seed.wrapping_add(number)))
+                (0..u64::from(tries))
+                    .map(move |number| with_seed(candidate, seed.wrapping_add(number)))
             });
             for (what, candidate) in &open {
-                if self.fails(what, candidate, self.limits.tries, &mut waiting)
-                    || self.stop_reason.is_some()
-                {
+                if self.fails(what, candidate, tries, &mut waiting) || self.stop_reason.is_some() {
                     break;
                 }
             }

@@ -199,7 +199,10 @@ fn search(
     progress.note(&format!("{steps}, {} nodes; invalid by {}", original.nodes, failure.signature));
     let run = storm::reduce(&mut tried, &original, &spec.run, &failure.signature)?;
     let (run, base) = match run {
-        Some(smaller) => (smaller.clone(), RunSpec::from_run(&smaller)?),
+        Some(smaller) => {
+            let steps = RunSpec::from_run(&smaller)?.steps;
+            (smaller, tried.smallest.as_ref().unwrap_or(&original).clone().steps(steps))
+        }
         None => (spec.run.clone(), original.clone()),
     };
     let failure = detection::find(&run, &failure.signature).unwrap_or(failure);

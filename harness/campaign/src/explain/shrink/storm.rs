@@ -1,4 +1,4 @@
-//! Turns an election storm into a few ordinary steps, which the other candidates can then reduce one by one.
+//! Shortens an election storm, and lists its decisions as steps, which the other candidates can then reduce one by one.
 //!
 //! ```text
 //! a long storm ── other seeds ──> a storm of half the length ── ... ──> its decisions as steps
@@ -10,13 +10,15 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use nemesis::fault::fault_kind;
 use nemesis::faults::STORM_STEPS;
-use nemesis::sequence::postponement;
-use record::{EVENT, FaultRecord};
+use nemesis::spec::{FaultSpec, Target};
+use record::FaultRecord;
 use report::recorded_run;
 use runner::failure::Signature;
 use runner::run::{RunSpec, detection};
 use runner::scenario::{self, Step};
+use tracer::storms::DOWN;
 use workloads::plural::format_count;
 
 use super::candidate_runner::CandidateRunner;
@@ -25,8 +27,6 @@ use super::candidate_runner::CandidateRunner;
 const LENGTH_MIN: u32 = 4;
 /// A storm fails with few seeds, so it gets this many times the tries of other candidates.
 const TRIES_FACTOR: u32 = 12;
-/// The step of a crash starts to wait for its message this long before the crash.
-const LEAD: Duration = Duration::from_millis(3);
 
 /// Replaces the storm of the failed `run` as far as the failure allows. Returns the folder of the last run that failed;
 /// `None` if no smaller run has.
@@ -41,7 +41,8 @@ pub(super) fn reduce(
         |tried: &CandidateRunner<'_>| tried.last_failed.as_deref().unwrap_or(run).to_owned();
     while let Some((storm, failover)) = last_storm(&smallest(tried)) {
         let span = detection::find(&folder(tried), failure).and_then(|it| it.span);
-        let end = span.map(|it| Duration::from_millis(it.end / 1_000_000) + failover / 2);
+        let end = span
+            .map(|it| Duration::from_millis(it.end / 1_000_000 + failover.as_millis() as u64 / 2));
         if let Some(end) = end.filter(|end| (storm.at + failover..storm.end()).contains(end)) {
             tried.try_seeds("no storm after the failure", &ending_at(smallest(tried), end), 0);
         }
@@ -52,18 +53,24 @@ pub(super) fn reduce(
         shorter.steps.iter_mut().for_each(|step| step.seed = None);
         let what = format!("a storm of {}", humantime::format_duration(length));
         if length < failover * LENGTH_MIN || !tried.try_seeds(&what, &shorter, TRIES_FACTOR) {
-            let steps = unrolled(smallest(tried), &recorded_run::faults(&folder(tried))?);
+            // Only the recorded scenario has the seeds of all steps.
+            let run = folder(tried);
+            let steps = unrolled(
+                smallest(tried).steps(RunSpec::from_run(&run)?.steps),
+                &recorded_run::faults(&run)?,
+            );
             let count = format_count(steps.steps.len() as u64, "step");
-            tried.try_seeds(&format!("the storm as {count}"), &steps, TRIES_FACTOR);
+            tried.try_seeds(&format!("the storm as {count}"), &steps, 0);
             break;
         }
     }
     Ok(tried.last_failed.clone())
 }
 
-/// The storm that ends last, and its failover time.
+/// The storm that ends last among those that decide by themselves, and its failover time.
 fn last_storm(spec: &RunSpec) -> Option<(Step, Duration)> {
-    let storms = spec.steps.iter().filter_map(|step| Some((step.clone(), step.fault.storm()?)));
+    let storms = spec.steps.iter().filter(|step| !step.fault.is_listed_storm());
+    let storms = storms.filter_map(|step| Some((step.clone(), step.fault.storm()?)));
     storms.max_by_key(|(step, _)| step.end())
 }
 
@@ -79,24 +86,21 @@ fn ending_at(mut spec: RunSpec, end: Duration) -> RunSpec {
     spec
 }
 
-/// The run with the decisions that its storms made in place of the storms. `faults` are the records of that run.
+/// The same run with the decisions of its storms as steps. `faults` are the records of that run.
 fn unrolled(mut spec: RunSpec, faults: &[FaultRecord]) -> RunSpec {
-    let holds = faults.iter().flat_map(|storm| {
-        let texts = storm.parameters[STORM_STEPS].as_array().into_iter().flatten();
-        let steps = texts.filter_map(|text| text.as_str()?.parse::<Step>().ok());
-        steps.map(|step| Step { at: step.at.saturating_sub(postponement(storm)), ..step })
-    });
+    let texts =
+        faults.iter().filter_map(|storm| storm.parameters[STORM_STEPS].as_array()).flatten();
+    let holds = texts.filter_map(|text| text.as_str()?.parse::<Step>().ok());
     // The records of a storm's crashes follow those of the steps.
     let crashes = faults.iter().filter(|it| it.index >= spec.steps.len() as u64).filter_map(|it| {
-        let [from, until] = [it.installed_time?, it.healed_time?].map(|time| time / 1_000_000);
-        let at = scenario::time_in_steps(faults, Duration::from_millis(from));
-        let step: Step =
-            format!("0s for 1ms: {} {}", it.kind, it.parameters[EVENT].as_str()?).parse().ok()?;
-        let length = Duration::from_millis((until - from).clamp(1, 2));
-        Some(Step { at: at.saturating_sub(LEAD), length, ..step })
+        let fault =
+            FaultSpec::new(fault_kind(&it.kind).ok()?, Target::Nodes(vec![it.targets.clone()]));
+        let at = Duration::from_millis(it.installed_time? / 1_000_000);
+        Some(Step { at, length: DOWN, fault, seed: None })
     });
-    let decisions = Vec::from_iter(holds.chain(crashes).filter(|it| it.end() <= spec.time_limit));
-    spec.steps.retain(|step| step.fault.storm().is_none());
+    let decisions = Vec::from_iter(holds.chain(crashes));
+    let storms = spec.steps.iter_mut().filter(|step| step.fault.storm().is_some());
+    storms.for_each(|storm| storm.fault.set_listed(true));
     spec.steps.extend(decisions);
     scenario::sort(&mut spec.steps, |step| step);
     spec
@@ -135,17 +139,22 @@ mod tests {
         let record = |kind, index, parameters| FaultRecord {
             index,
             parameters,
+            targets: vec![platform::NodeId(2)],
             installed_time: Some(3_003_500_000),
             healed_time: Some(3_006_000_000),
             ..fixtures::fault(kind, record::FaultOutcome::Installed)
         };
         let faults = [
             record("hold", 1, json!({ STORM_STEPS: ["2000ms for 70ms: hold n1 to n2"] })),
-            record("kill", 3, json!({ EVENT: "one, after message 1 of n2" })),
+            record("kill", 3, json!({})),
         ];
         assert_eq!(
-            texts(&unrolled(with_storm(), &faults))[1..3],
-            ["2s for 70ms: hold n1 to n2", "3s for 2ms: kill one, after message 1 of n2"]
+            texts(&unrolled(with_storm(), &faults))[1..4],
+            [
+                "1s for 9s: hold storm, 200ms, listed",
+                "2s for 70ms: hold n1 to n2",
+                "3s 3ms for 2ms: kill n2"
+            ]
         );
     }
 }

@@ -14,6 +14,7 @@ use std::time::Duration;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
+use tracer::events::Kind;
 
 use super::episode::{Cluster, Episode, step};
 
@@ -39,7 +40,10 @@ pub(super) fn generate_episode(
     add("delay", &format!("all, 0ms..{}ms", latency_max.as_millis().max(1)));
     let storm = format!("storm, {}ms", failover.as_millis());
     add("hold", &storm);
-    if let Some(kind) = cluster.crash_of_all(rng).filter(|_| rng.random()) {
+    // Without syncs there are no promises.
+    if let Some(kind) =
+        cluster.crash_of_all(rng).filter(|_| cluster.has_events(Kind::Sync) && rng.random())
+    {
         add(kind, &storm);
     }
     Some(episode)

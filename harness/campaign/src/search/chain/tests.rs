@@ -241,7 +241,7 @@ fn a_run_accepts_every_chain_and_a_given_time_limit_holds() {
 
 #[test]
 fn a_storm_holds_slow_links_and_sometimes_crashes_nodes() {
-    let (space, sites) = (store(), Sites::default());
+    let (space, sites) = (store(), sites());
     let kinds = |seed| {
         let mut trial = simulated();
         assert!(chain(&space, &sites, Purpose::Storm, &mut trial, seed).is_storm);

@@ -275,7 +275,7 @@ fn one_of_the_first_runs_has_an_outage_of_over_ten_seconds() {
     let longest = |jobs: &[Job]| {
         jobs.iter().flat_map(|job| &job.spec.steps).map(|step| step.length.as_secs()).max()
     };
-    assert!(longest(&jobs[..4]) > Some(10) && longest(&jobs) > Some(60));
+    assert!(longest(&jobs[..6]) > Some(10) && longest(&jobs) > Some(60));
 }
 
 #[test]
@@ -287,7 +287,13 @@ fn the_first_runs_have_one_ordinary_kind_of_fault_each_and_file_damage_comes_las
     }
     let has_damage = |job: &Job| kinds_of(job).any(|kind| kind == "corrupt-file");
     let before = kinds(&jobs[..jobs.iter().position(has_damage).unwrap()]);
-    assert!(["power-loss", "disk-full", "disk-error", "loss"].iter().all(|it| before.contains(it)));
+    assert!(
+        ["power-loss", "disk-full", "disk-error", "restart"].iter().all(|it| before.contains(it))
+    );
+    for (job, fault) in jobs[3..].iter().zip(["kill all", "power-loss all"]) {
+        assert_eq!(Vec::from_iter(job.spec.steps.iter().map(|it| it.fault.to_string())), [fault]);
+        assert_eq!(job.spec.workload, "set");
+    }
 }
 
 #[test]
@@ -386,7 +392,8 @@ fn a_slow_system_gets_long_runs_a_low_rate_and_outages_around_its_failover() {
     let mut corpus = serde_json::from_value(measured).unwrap();
     let jobs = Vec::from_iter((0..20).map(|_| search.step(&mut corpus)));
     assert_eq!(jobs.iter().map(|job| job.spec.recovery_limit.as_secs()).min(), Some(3 * 21));
-    assert!(jobs.iter().all(|job| job.spec.time_limit.as_secs() > 70
+    // The fourth and fifth run only crash all nodes once.
+    assert!(jobs[..3].iter().chain(&jobs[5..]).all(|job| job.spec.time_limit.as_secs() > 70
         && job.spec.rate < 60.0
         && job.spec.await_recovery));
     let pauses = jobs.iter().flat_map(|job| &job.spec.steps).filter(|step| step.kind() == "pause");
@@ -457,4 +464,21 @@ fn most_runs_leave_out_the_trigger_of_an_accepted_finding() {
     };
     let fewer = kills(&[nemesis::FaultClass::Restart]);
     assert!(fewer > 0 && fewer < kills(&[]) / 2, "{fewer}");
+}
+
+#[test]
+fn after_a_finding_its_exact_fault_is_rare_and_its_class_is_not() {
+    let mut search = search(Some(World::Real), 1);
+    let mut corpus = Corpus::default();
+    let trigger = crate::search::switches::Kind::Variant.named("kill leader");
+    let mut had = example("fault:kill");
+    had.extend(crate::search::chain::faults::classes("kill").chain([trigger.clone()]));
+    for _ in 0..20 {
+        corpus.steering.add_run(&had, &[Seen::example("").or_trigger(Some(trigger.clone()))]);
+    }
+    let jobs = Vec::from_iter((0..150).map(|_| search.step(&mut corpus)));
+    let kills = jobs[5..].iter().flat_map(|job| &job.spec.steps).filter(|it| it.kind() == "kill");
+    let (of_leader, others): (Vec<_>, Vec<_>) =
+        kills.partition(|it| it.fault.to_string() == "kill leader");
+    assert!(others.len() > 20 && of_leader.len() * 8 < others.len(), "{of_leader:?}");
 }

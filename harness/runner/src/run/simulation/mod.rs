@@ -15,6 +15,7 @@
 mod device;
 mod inside;
 pub mod kept_files;
+mod listed_storms;
 mod outside;
 pub mod places;
 mod platform;

@@ -31,7 +31,7 @@ use workloads::checker::{Check, Verdict};
 use super::platform::NOTES;
 use super::repetition::WorldFile;
 use super::spin;
-use super::{places, summary};
+use super::{listed_storms, places, summary};
 use crate::run::command_line;
 use crate::run::logs::node_logs;
 use crate::run::prepare::resolved::ResolvedRun;
@@ -113,7 +113,12 @@ fn make(options: &ResolvedRun) -> anyhow::Result<Option<Made>> {
         return Ok(None);
     };
     let folder = run_folder.path();
-    let RecordedRun { events, facts, faults, .. } = RecordedRun::read(&folder)?;
+    let RecordedRun { events, facts, mut faults, .. } = RecordedRun::read(&folder)?;
+    for record in listed_storms::records_of_holds(&crate::scenario::steps(&options.plan), &faults) {
+        let mut file = fs::File::options().append(true).open(folder.join("schedule.jsonl"))?;
+        writeln!(file, "{}", serde_json::to_string(&record)?)?;
+        faults.push(record);
+    }
     let node_checks = recorded_run::node_checks(&folder)?;
     // The failures of the nodes are in their file already.
     let recorded = Recorded {
@@ -154,8 +159,9 @@ fn trace(options: &ResolvedRun) -> anyhow::Result<Option<EndedSimulation>> {
     let folder = run_folder.path();
 
     let world = world_options(options, &folder, &places, &folders)?;
-    let setup = setup(options, Some(places.clone()))?;
     let mut inside = Scenario::read(&folder.join("scenario.toml"))?;
+    let listed = listed_storms::take_decisions(&mut inside.steps);
+    let setup = Setup { listed, ..setup(options, Some(places.clone()))? };
     if !options.spec.episodes && !inside.steps.iter().any(Step::is_dependent) {
         inside.steps.retain(|step| !step.is_at_event());
     }
