@@ -260,7 +260,7 @@ fn the_first_runs_have_every_workload() {
         Search::new(Plan { space: built_in("store"), ..search(Some(World::Sealed), 1).plan });
     let mut corpus = Corpus::default();
     let mut missing = search.plan.space.workloads.clone();
-    let runs = 2 * missing.len();
+    let runs = 2 * missing.len() + crate::search::basics::FIRST.len();
     for _ in 0..runs {
         let Job { spec, .. } = search.step(&mut corpus);
         assert!(spec.episodes);
