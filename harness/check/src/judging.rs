@@ -79,7 +79,7 @@ pub(crate) struct Spent {
     pub(crate) cpu_seconds: f64,
     /// The part of `cpu_seconds` that was spent reading the history.
     pub(crate) read_cpu_seconds: f64,
-    /// Peak resident memory.
+    /// Peak resident memory, without the executable.
     pub(crate) peak_memory_bytes: usize,
 }
 

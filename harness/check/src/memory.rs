@@ -6,23 +6,23 @@ use nix::sys::resource::{UsageWho, getrusage};
 
 /// Current resident memory in bytes; 0 if /proc does not report it.
 pub(crate) fn resident_bytes() -> usize {
-    // Total, resident and other sizes in pages.
-    let text = std::fs::read_to_string("/proc/self/statm").unwrap_or_default();
-    let pages = text.split_whitespace().nth(1).and_then(|pages| pages.parse::<usize>().ok());
-    pages.unwrap_or(0).saturating_mul(page_size())
-}
-
-fn page_size() -> usize {
-    let size = nix::unistd::sysconf(nix::unistd::SysconfVar::PAGE_SIZE).ok().flatten();
-    size.and_then(|size| usize::try_from(size).ok()).unwrap_or(4096)
+    without_files("VmRSS:")
 }
 
 /// Peak resident memory since the process began, or since [`forget_peak`].
 pub(crate) fn peak_resident_bytes() -> usize {
+    without_files("VmHWM:")
+}
+
+/// A size in /proc/self/status, without the pages of the executable. The kernel maps 10 to 60 MB of those, depending on
+/// what its page cache holds, and can drop them at any time.
+fn without_files(name: &str) -> usize {
     let text = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let line = text.lines().find_map(|line| line.strip_prefix("VmHWM:"));
-    let kilobytes = line.and_then(|line| line.split_whitespace().next()?.parse::<usize>().ok());
-    kilobytes.unwrap_or(0).saturating_mul(1024)
+    let bytes = |name: &str| {
+        let line = text.lines().find_map(|line| line.strip_prefix(name))?;
+        Some(line.split_whitespace().next()?.parse::<usize>().ok()?.saturating_mul(1024))
+    };
+    bytes(name).unwrap_or(0).saturating_sub(bytes("RssFile:").unwrap_or(0))
 }
 
 /// Resets [`peak_resident_bytes`], if the kernel allows it.

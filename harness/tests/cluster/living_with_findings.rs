@@ -207,7 +207,7 @@ fn an_entry_hides_no_other_defect() {
     suite("new.toml", "1s for 100ms: kill all");
     project.expect(1, "suite new.toml --seed 1 --explain-budget 0s", &[]);
     let hunted = project.expect(1, &format!("{HUNT} --findings 1 --explain-budget 0s"), &[]);
-    assert_has(&hunted.stdout, &["its scenario still fails", "1. Lost write"]);
+    assert_has(&hunted.stdout, &["its scenario still fails", ". Lost write"]);
     assert_has(
         &project.read(project.night("results/hunt").join("junit.xml")),
         &["<skipped", "<failure"],

@@ -9,7 +9,7 @@ use nemesis::faults::{HOLD, STORM_STEPS};
 use nemesis::spec::Target;
 use record::{FaultOutcome, FaultRecord};
 use serde_json::json;
-use tracer::storms::{Listed, Stall};
+use tracer::storms::{DOWN, Listed, Stall};
 
 use crate::scenario::Step;
 
@@ -33,7 +33,7 @@ pub(super) fn take_decisions(steps: &mut Vec<Step>) -> Listed {
                     until,
                 });
             }
-            (Target::Nodes(_), [node]) => {
+            (Target::Nodes(_), [node]) if step.length == DOWN => {
                 listed.crashes.get_or_insert_default().push((from, node.0))
             }
             _ => return true,
