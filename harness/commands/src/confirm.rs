@@ -65,6 +65,9 @@ pub fn run(args: &ConfirmArgs) -> anyhow::Result<Tally> {
     let file = args.accepted.or_beside(chosen.as_deref().or(recorded.as_deref()));
     let accepted = file.read()?;
     let test = KeptTest::find(&args.finding, &accepted, &file)?;
+    if args.adapter.is_none() {
+        moved::check_system(&test.spec(chosen.as_deref())?, &test.finding.system)?;
+    }
     let is_measurable =
         test.entry.is_none() && !test.origin.is_dir() && !test.finding.failures.is_empty();
     if args.measure && !is_measurable {

@@ -57,7 +57,7 @@ fn parse(arguments: Vec<OsString>) -> Result<(Subcommand, Option<Given>), clap::
 
 /// Makes the run of a command line, with the options of the files that it names.
 fn run_given(mut given: Given) -> anyhow::Result<i32> {
-    moved::use_own_adapter_file(&mut given);
+    moved::use_own_adapter_file(&mut given)?;
     let (spec, has_rate) = given.merged()?;
     Subcommand::Run(Box::new(RunSpec { lacks_rate: !has_rate, ..spec })).perform()
 }

@@ -6,7 +6,7 @@ Usage: replicas.py ADDRESS FIRST_ADDRESS SWITCH
   outside    followers refuse everything, and never take over
   empty      followers answer reads, but never copy anything
   joins      like reads, but a follower exits unless n1 leads at its start, which takes a second
-  serial     like reads, but n1 serves 50 operations a second
+  serial     like reads, but n1 serves 45 operations a second
   lags       like reads, but followers copy only twice a second
   forgets    like lags, but n1 acknowledges every 20th write without making it
   exits      like forgets, but n2 exits after 3 s
@@ -78,7 +78,7 @@ class Node:
         if not self.leads and (not is_read or self.switch in ("fails-over", "outside")):
             return {"type": "fail", "error": "not the leader"}
         with self.lock:
-            time.sleep(0.02 if self.switch == "serial" else 0)
+            time.sleep(0.022 if self.switch == "serial" else 0)
             self.writes += not is_read
             if not is_read and (self.switch not in ("forgets", "exits") or self.writes % 20):
                 self.values[key] = request["value"]

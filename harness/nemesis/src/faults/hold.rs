@@ -30,6 +30,8 @@ namespaces --fabric nftables, or a simulated run.
 Links: from the leader to one node, from one node to the leader, or between two random nodes. A \
 step can name them, as in `hold n1 to n2`. With `until election` the hold ends early, once \
 another node leads.
+Storms: in a simulated run, `hold storm, 1s` holds many links in each election of a system whose \
+failover takes 1 s; see docs/reference/faults.md#election-storms.
 Evidence: probe packets do not arrive during the fault, and do after it.
 Finds: late votes, acknowledgements, entries and snapshots that are taken for new messages.
 With --keep-quorum: all variants, on three nodes or more.",

@@ -18,6 +18,8 @@ pub const KILL: FaultKind = FaultKind {
 How: SIGKILL to the first process of the node's pid namespace, which also kills all processes \
 that the node started (platform loopback: to its process group). When the fault heals, the node \
 is started again on its old data.
+Storms: in a simulated run, `kill storm, 1s` crashes nodes right after their votes; see \
+docs/reference/faults.md#election-storms.
 Evidence: the process is gone; after the fault the node runs under another process id.
 Finds: data that was acknowledged before it was written to a file, state that does not survive a \
 restart, and forgotten sessions and votes. Written data survives even without fsync, because the \

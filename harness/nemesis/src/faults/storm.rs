@@ -92,8 +92,8 @@ impl ActiveFault for StormFault {
         };
         record.healed_time = Some(context.now());
         let reason = match count {
-            Ok(0) if self.crash.is_some() => "no node made a promise in an election".to_owned(),
-            Ok(0) => "the nodes sent no message that could be held".to_owned(),
+            Ok(0) if self.crash.is_some() => "the storm crashed no node".to_owned(),
+            Ok(0) => "the storm kept no message back".to_owned(),
             Ok(count) => {
                 let summary = format!("it injected {}", format_count(count, "fault"));
                 return Observation::Confirmed { evidence: json!({ "faults": count }), summary };

@@ -51,7 +51,7 @@ pub use self::maxima::{from_bounded_toml, read_text};
 use self::mistake::Mistake;
 pub use self::own_fault::OwnFault;
 use self::own_workload::{CustomWorkload, WorkloadSection};
-pub use self::run_options::run_options_in;
+pub use self::run_options::{name_in, run_options_in};
 pub use self::sections::{ExternalNodes, HuntRanges, LogRules};
 use self::services::ServiceSection;
 use crate::access::{Login, Tls};

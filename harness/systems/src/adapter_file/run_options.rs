@@ -36,9 +36,17 @@ impl RunOptions {
     }
 }
 
+/// The name of the system in this adapter file, also if its programs are missing. `None` unless the file is TOML.
+pub fn name_in(path: &Path) -> Option<String> {
+    let text = path.is_file().then(|| super::read_text(path).ok())??;
+    let table: toml::Table = toml::from_str(&text).ok()?;
+    let name = table.get("name").and_then(toml::Value::as_str);
+    name.or(path.file_stem()?.to_str()).map(str::to_owned)
+}
+
 /// The names and values in `[options]` of this adapter file, without reading the rest of the file.
 ///
-/// A command line needs these values before it is parsed. The list is empty if the file is faulty,
+/// The options of a run are merged before its system is known. The list is empty if the file is faulty,
 /// because [`Adapter::read`](super::Adapter::read) reports the mistake later, with its line.
 pub fn run_options_in(path: &Path) -> Vec<(String, String)> {
     #[derive(Deserialize)]

@@ -410,7 +410,7 @@ fn end_of_steps(spec: &RunSpec) -> Duration {
     spec.steps.iter().map(Step::end).max().unwrap_or_default()
 }
 
-fn whole_milliseconds(duration: Duration) -> Duration {
+pub(super) fn whole_milliseconds(duration: Duration) -> Duration {
     Duration::from_millis(duration.as_millis() as u64)
 }
 

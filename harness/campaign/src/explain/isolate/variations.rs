@@ -170,6 +170,10 @@ impl Variations {
         run: &Path,
         failure: &Failure,
     ) -> anyhow::Result<VecDeque<RunSpec>> {
+        // A storm needs its seed and all its parts, so only `shrink` can reduce it.
+        if self.spec.steps.iter().any(|step| step.fault.storm().is_some()) {
+            return Ok(VecDeque::new());
+        }
         let faults = faults_of(run)?;
         let in_steps = |time: u64| scenario::time_in_steps(&faults, Duration::from_nanos(time));
         let steps = recorded(run)?.spec.steps;

@@ -22,6 +22,7 @@ use tracer::storms::DOWN;
 use workloads::plural::format_count;
 
 use super::candidate_runner::CandidateRunner;
+use crate::explain::candidates::whole_milliseconds;
 
 /// The shortest storm, in failovers.
 const LENGTH_MIN: u32 = 4;
@@ -36,35 +37,52 @@ pub(super) fn reduce(
     run: &Path,
     failure: &Signature,
 ) -> anyhow::Result<Option<PathBuf>> {
-    let smallest = |tried: &CandidateRunner<'_>| tried.smallest.as_ref().unwrap_or(spec).clone();
-    let folder =
-        |tried: &CandidateRunner<'_>| tried.last_failed.as_deref().unwrap_or(run).to_owned();
-    while let Some((storm, failover)) = last_storm(&smallest(tried)) {
-        let span = detection::find(&folder(tried), failure).and_then(|it| it.span);
-        let end = span
-            .map(|it| Duration::from_millis(it.end / 1_000_000 + failover.as_millis() as u64 / 2));
-        if let Some(end) = end.filter(|end| (storm.at + failover..storm.end()).contains(end)) {
-            tried.try_seeds("no storm after the failure", &ending_at(smallest(tried), end), 0);
+    let (mut spec, mut run) = (spec.clone(), run.to_owned());
+    while let Some((storm, failover)) = last_storm(&spec) {
+        let span = detection::find(&run, failure).and_then(|it| it.span);
+        let end = span.map(|it| whole_milliseconds(Duration::from_nanos(it.end) + failover / 2));
+        if let Some(end) = end
+            .filter(|end| (storm.at + failover..storm.end().saturating_sub(failover)).contains(end))
+            && let Some(failed) =
+                attempt(tried, "no storm after the failure", ending_at(spec.clone(), end), 0)?
+        {
+            (spec, run) = failed;
+            continue;
         }
-        let length = last_storm(&smallest(tried)).map_or(Duration::ZERO, |it| it.0.length);
-        let length = Duration::from_millis(length.as_millis() as u64 / 2);
-        let mut shorter = ending_at(smallest(tried), storm.at + length);
-        // The seed of each try then decides the storm.
-        shorter.steps.iter_mut().for_each(|step| step.seed = None);
-        let what = format!("a storm of {}", humantime::format_duration(length));
-        if length < failover * LENGTH_MIN || !tried.try_seeds(&what, &shorter, TRIES_FACTOR) {
-            // Only the recorded scenario has the seeds of all steps.
-            let run = folder(tried);
-            let steps = unrolled(
-                smallest(tried).steps(RunSpec::from_run(&run)?.steps),
-                &recorded_run::faults(&run)?,
-            );
-            let count = format_count(steps.steps.len() as u64, "step");
-            tried.try_seeds(&format!("the storm as {count}"), &steps, 0);
+        // The time may run out during the next tries, and a reader needs the decisions.
+        let steps = unrolled(spec.clone(), &recorded_run::faults(&run)?);
+        let count = format_count(steps.steps.len() as u64, "step");
+        tried.try_seeds(&format!("the storm as {count}"), &steps, 0);
+
+        let length = whole_milliseconds(storm.length / 2);
+        if length < failover * LENGTH_MIN {
             break;
         }
+        let what = format!("a storm of {}", humantime::format_duration(length));
+        let mut shorter = ending_at(spec, storm.at + length);
+        let mut failed = attempt(tried, &what, shorter.clone(), 0)?;
+        if failed.is_none() {
+            // The seed of each try then decides the storm.
+            shorter.steps.iter_mut().for_each(|step| step.seed = None);
+            failed = attempt(tried, &format!("{what}, with other seeds"), shorter, TRIES_FACTOR)?;
+        }
+        let Some(failed) = failed else { break };
+        (spec, run) = failed;
     }
     Ok(tried.last_failed.clone())
+}
+
+/// Tries a candidate. Returns the run that has failed, with the seeds that its steps had, and its folder.
+fn attempt(
+    tried: &mut CandidateRunner<'_>,
+    what: &str,
+    candidate: RunSpec,
+    factor: u32,
+) -> anyhow::Result<Option<(RunSpec, PathBuf)>> {
+    let has_failed = tried.try_seeds(what, &candidate, factor);
+    let Some(run) = tried.last_failed.clone().filter(|_| has_failed) else { return Ok(None) };
+    let RunSpec { steps, seed, .. } = RunSpec::from_run(&run)?;
+    Ok(Some((RunSpec { steps, seed, ..candidate }, run)))
 }
 
 /// The storm that ends last among those that decide by themselves, and its failover time.

@@ -10,6 +10,9 @@ use workloads::history::{Event, EventKind};
 /// A shorter fault counts only if an operation began under it, or if it ended processes.
 const LENGTH_MIN: Duration = Duration::from_millis(100);
 
+/// Nanoseconds after a shorter crash in which operations still meet a node that has just started.
+const AFTER_RESTART: u64 = 1_000_000_000;
+
 /// New records for these faults, with the outcome `indeterminate`.
 pub(in crate::run) fn untested(
     faults: &[FaultRecord],
@@ -30,10 +33,12 @@ pub(in crate::run) fn untested(
         if Duration::from_nanos(start) >= time_limit {
             return Some("it began after the time limit".to_owned());
         }
-        let is_lasting = fault_kind(&fault.kind).is_ok_and(|kind| kind.forgets)
-            || Duration::from_nanos(end - start) >= LENGTH_MIN;
+        let has_crashed = fault_kind(&fault.kind).is_ok_and(|kind| kind.forgets);
+        let is_long = Duration::from_nanos(end - start) >= LENGTH_MIN;
+        let is_lasting = has_crashed || is_long;
+        let affected_until = if has_crashed && !is_long { end + AFTER_RESTART } else { end };
         let unaffected = before(if is_lasting { &completions } else { &invocations }, start);
-        (before(&invocations, end) <= unaffected).then(|| match fault.healed_time {
+        (before(&invocations, affected_until) <= unaffected).then(|| match fault.healed_time {
             Some(_) => {
                 format!(
                     "no operation ran in the {} that the fault lasted",

@@ -3,11 +3,12 @@
 use std::path::{Path, PathBuf};
 
 use platform::output;
-use systems::Adapter;
+use systems::{Adapter, name_in};
 
 use crate::run::RunSpec;
 use crate::run::spec::Given;
 use crate::scenario::{Options, Scenario};
+use crate::usage::BadUsage;
 
 /// `spec` with the paths that the files of its scenario have now.
 pub fn with_current_paths(spec: RunSpec) -> RunSpec {
@@ -57,21 +58,40 @@ pub fn in_this_checkout(recorded: &Path) -> Option<PathBuf> {
         here.ancestors().take_while(|folder| !real.starts_with(folder)).find_map(|folder| {
             endings(recorded).map(|ending| folder.join(ending)).find(|path| path.is_file())
         })?;
-    let name = |file: &Path| Some(Adapter::read(file).ok()?.name().to_owned());
+    let name =
+        |file: &Path| name_in(file).or_else(|| Some(Adapter::read(file).ok()?.name().to_owned()));
     name(recorded).zip(name(&own)).is_none_or(|(before, now)| before == now).then_some(own)
 }
 
 /// Lets a command line that runs the scenario of a finding test the user's checkout, as `confirm` does.
-pub fn use_own_adapter_file(given: &mut Given) {
-    let own = || {
-        let path = given.values().scenario.as_ref();
-        let path = path.filter(|_| !given.has("adapter") && !given.has("system"))?;
-        let scenario = Scenario::read(path).ok().filter(|scenario| scenario.finding.is_some())?;
-        in_this_checkout(scenario.options.get("adapter")?.as_ref())
+pub fn use_own_adapter_file(given: &mut Given) -> Result<(), BadUsage> {
+    let path =
+        given.values().scenario.clone().filter(|_| !given.has("adapter") && !given.has("system"));
+    let read = path.and_then(|path| Some((Scenario::read(&path).ok()?, path)));
+    let Some((Scenario { finding: Some(finding), options, .. }, path)) = read else {
+        return Ok(());
     };
-    if let Some(adapter_file) = own() {
+    let Some(recorded) = options.get("adapter").map(PathBuf::from) else { return Ok(()) };
+    let own = in_this_checkout(&recorded);
+    if let Some(adapter_file) = &own {
         output::note(&format!("testing {}", adapter_file.display()));
-        given.set_adapter(&adapter_file);
+        given.set_adapter(adapter_file);
+    }
+    let spec = RunSpec::default().adapter(own.unwrap_or(recorded));
+    check_system(&followed_from(spec, &options, &path), &finding.system)
+}
+
+/// Refuses to test a finding of this `system` on another one. Its adapter file was chosen by its path alone, and most
+/// projects have an `adapter.toml`.
+pub fn check_system(spec: &RunSpec, system: &str) -> Result<(), BadUsage> {
+    let found = spec.adapter.as_deref().and_then(|file| Some((file, name_in(file)?)));
+    match found.filter(|(_, name)| !system.is_empty() && name != system) {
+        Some((file, name)) => Err(BadUsage(format!(
+            "the finding is about the system {system}, but {} describes {name}\n\
+             hint: run this in the project of {system}, or choose a system with --adapter FILE",
+            file.display()
+        ))),
+        None => Ok(()),
     }
 }
 
@@ -106,6 +126,21 @@ impl Move<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_finding_is_not_tested_on_another_system_with_the_same_path() {
+        let root = tempfile::tempdir().unwrap();
+        let [adapter, scenario] = ["adapter.toml", "1.toml"].map(|name| root.path().join(name));
+        let text = "format = 1\noptions.adapter = 'adapter.toml'\nfinding.system = 'lossy'";
+        std::fs::write(&scenario, text).unwrap();
+        let is_allowed = |name: &str, more: &[&str]| {
+            std::fs::write(&adapter, format!("name = '{name}'")).unwrap();
+            let words = ["--scenario", scenario.to_str().unwrap()];
+            use_own_adapter_file(&mut Given::from_words(words.iter().chain(more)).unwrap()).is_ok()
+        };
+        assert!(is_allowed("lossy", &[]) && !is_allowed("example", &[]));
+        assert!(is_allowed("example", &["--adapter=adapter.toml"]));
+    }
 
     #[test]
     fn the_files_of_a_checkout_are_found_above_the_scenario() {
