@@ -42,8 +42,8 @@ use crate::outcome::GeneratedCase;
 
 /// Time before the first episode, in which the workloads write something that can be lost.
 const START: Duration = Duration::from_millis(900);
-/// Time before an election storm, which writes enough by itself.
-const STORM_START: Duration = Duration::from_millis(300);
+/// Number of failover times before an election storm. Few operations succeed during it, and a verdict needs some.
+const BEFORE_STORM: u32 = 2;
 /// Fault-free time in which a calibration run sees the injection points that occur without a fault. A third of the
 /// other schedules start this much later, to observe the cluster's first seconds.
 const CALM: Duration = Duration::from_millis(1_500);
@@ -286,7 +286,7 @@ pub(super) fn draw(
             length = length / 2 + outage;
         }
         Purpose::Storm => {
-            at = STORM_START;
+            at = outline.failover * BEFORE_STORM;
             episodes.prepared.extend(storm::generate_episode(&episodes.cluster, length, rng));
         }
         Purpose::Broad if given_end.is_none() && rng.random_ratio(1, 3) => at += CALM,
