@@ -13,6 +13,7 @@ mod copies;
 mod damage;
 mod inspect;
 mod invariants;
+mod manifest;
 mod owner;
 mod recent_keys;
 mod salvage;
@@ -106,6 +107,7 @@ struct Opened {
 
 impl Opened {
     fn open(options: &Options, directory: &Path) -> Result<Opened, StateStoreError> {
+        manifest::check(directory)?;
         let db = DB::open(options, directory).map_err(|error| open_error(&error))?;
         let (applied, configuration) = (applied_in(&db)?, configuration_in(&db)?);
         let sharding = sharding_in(&db)?;

@@ -155,6 +155,10 @@ fn look_into(
     // By default RocksDB would start 15 threads for each snapshot.
     let mut options = options.clone();
     options.set_max_file_opening_threads(1);
+    super::manifest::check(checkpoint).map_err(|error| SnapshotError::Engine {
+        what: "open a checkpoint",
+        reason: error.to_string(),
+    })?;
     let db = DB::open_for_read_only(&options, checkpoint, false)
         .map_err(|error| engine("open a checkpoint", &error))?;
     let found = applied_in(&db).and_then(|applied| Ok((applied, configuration_in(&db)?)));

@@ -98,6 +98,7 @@ impl RocksdbStateStore {
         options.set_block_based_table_factory(&blocks);
         options.set_max_open_files(OPEN_FILES_MAX);
         options.set_max_file_opening_threads(1);
+        super::manifest::check(directory)?;
         let db = DB::open_for_read_only(&options, directory, false)
             .map_err(|error| open_error(&error))?;
         let sharding = sharding_in(&db)?;

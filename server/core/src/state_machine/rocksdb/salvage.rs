@@ -87,6 +87,7 @@ impl DamagedState {
     pub fn open(files: &Path) -> Result<DamagedState, StateStoreError> {
         let mut options = Options::default();
         options.set_max_open_files(OPEN_FILES_MAX);
+        super::manifest::check(files)?;
         let opened = DB::open_for_read_only(&options, files, false);
         opened.map(DamagedState).map_err(|error| open_error(&error))
     }
