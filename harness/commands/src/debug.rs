@@ -73,7 +73,8 @@ pub fn run(args: &DebugArgs) -> anyhow::Result<Tally> {
     let info = recorded_run::info(&args.run)?;
     runner::run::prepare::refusals::check_run(&args.run, &info)?;
     let facts = RecordedRun::read(&args.run)?.facts;
-    let began = facts.began_at.context("the run has no start time")?;
+    // A simulation that was aborted has not recorded when its operations began.
+    let began = facts.began_at;
     let halt = halt(args, began)?;
     let gdb = find_program("gdb".as_ref())
         .map_err(|_| BadUsage("debug needs gdb\nhint: apt-get install gdb".to_owned()))?;
@@ -94,13 +95,14 @@ pub fn run(args: &DebugArgs) -> anyhow::Result<Tally> {
     let tally = match wait_for_halt(&mut pool, &replay)? {
         None => Ok(Tally::planned(1)),
         Some(Halted::At { time, process, thread, function }) => {
-            let moment = match time.checked_sub(began) {
-                Some(moment) => format!("at {}", words::format_time(moment)),
-                None => "before the first operation".to_owned(),
+            let moment = match began.map(|began| time.checked_sub(began)) {
+                Some(Some(moment)) => format!(" at {}", words::format_time(moment)),
+                Some(None) => " before the first operation".to_owned(),
+                None => String::new(),
             };
             let function = function.map(|name| format!(" in {}", output::one_line(&name)));
             output::result(&format!(
-                "n{} is stopped {moment}{}\n",
+                "n{} is stopped{moment}{}\n",
                 args.node,
                 function.unwrap_or_default()
             ));
@@ -117,17 +119,20 @@ pub fn run(args: &DebugArgs) -> anyhow::Result<Tally> {
     tally
 }
 
-fn halt(args: &DebugArgs, began: u64) -> Result<Halt, BadUsage> {
-    let moment =
-        |time: Duration| began.saturating_add(u64::try_from(time.as_nanos()).unwrap_or(u64::MAX));
+fn halt(args: &DebugArgs, began: Option<u64>) -> Result<Halt, BadUsage> {
+    let moment = |time: Duration| {
+        let unknown = "the run was aborted, and has no start time\nhint: use --at FUNCTION alone";
+        let began = began.ok_or_else(|| BadUsage(unknown.to_owned()))?;
+        Ok(began.saturating_add(u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)))
+    };
     let mut halt = Halt { node: args.node, ..Halt::default() };
     match (&args.at, args.after) {
-        (Place::Time(time), None) => halt.from = moment(*time),
+        (Place::Time(time), None) => halt.from = moment(*time)?,
         (Place::Time(_), Some(_)) => {
             return Err(BadUsage("--after needs a function in --at".to_owned()));
         }
         (Place::Function(name), after) => {
-            halt.from = after.map_or(0, moment);
+            halt.from = after.map_or(Ok(0), moment)?;
             halt.function = Some(name.clone());
         }
     }

@@ -229,6 +229,17 @@ pub trait ProcessControl: Send + Sync {
         Vec::new()
     }
 
+    /// The stack of the last process that died of this crash signal since the node's start, if the platform saw it.
+    /// `program` is the name of the process; `None` stands for any.
+    fn crash_stack(
+        &self,
+        _node: NodeId,
+        _signal: i32,
+        _program: Option<&str>,
+    ) -> Option<stacks::Stack> {
+        None
+    }
+
     /// Returns when the log of the node has everything that it wrote before the call.
     fn flush_log(&self, _node: NodeId) {}
     /// The resources that the processes of each node use now; empty if the platform cannot see them.

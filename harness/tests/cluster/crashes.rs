@@ -4,6 +4,7 @@ use test_runner::Requirement::{Python, Simulation};
 use test_runner::Test;
 
 use crate::exit_codes::{expect, folder_with};
+use crate::nights::json;
 
 const RUN: &str = "--adapter=mine.toml --world=sealed --nodes=1 --keys=1 --rate=30 --seed=1 \
                    --time-limit=7s --interval=2s";
@@ -14,7 +15,22 @@ pub(crate) fn tests() -> Vec<Test> {
     vec![
         simulated("a_crash_at_sigterm_is_a_failure", at_sigterm),
         simulated("a_full_disk_excuses_only_an_abort_that_quotes_its_error", on_a_full_disk),
+        simulated("a_crash_signal_has_a_stack_in_both_worlds", has_a_stack),
     ]
+}
+
+fn has_a_stack() {
+    for world in ["sealed", "real"] {
+        let dir = folder_with("dies-at-a-write");
+        let run = format!("{} --faults=none --stop-at-crash", RUN.replace("sealed", world));
+        expect(&dir, 1, &run, "n1 ended by itself with status 139");
+        let failures = json(&dir.runs()[0].join("node-failures.json"));
+        let crash = &failures[0];
+        assert_eq!(crash["signature"].to_string(), r#"{"check":"crash","ended":"SIGSEGV"}"#);
+        let lines = crash["stack"]["lines"].as_array().expect("a stack");
+        let has = |part: &str| lines.iter().any(|it| it.to_string().contains(part));
+        assert!(has("kill (lib") && has("_PyEval_EvalFrameDefault"), "{world}: {lines:#?}");
+    }
 }
 
 fn at_sigterm() {

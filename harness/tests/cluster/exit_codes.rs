@@ -104,7 +104,7 @@ fn a_node_that_spins() {
     let adapter = dir.path().join("mine.toml");
     fs::write(&adapter, text(&adapter) + "options.recovery-limit = '8s'").expect("it is ours");
     let line = "hunt --adapter=mine.toml --jobs=1 --world=sealed --budget=4s --grace=10s";
-    expect(&dir, 1, line, "Without simulation it failed in 1 of");
+    expect(&dir, 1, line, "n1 spins in python3");
     assert!(text(&night(&dir, "hunt", "hunt.json").join("findings/1.md")).contains("kill"));
     dir.assert_nothing_runs();
 }

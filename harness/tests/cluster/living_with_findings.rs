@@ -447,7 +447,7 @@ fn a_page_has_the_last_words() {
         let top = page.split("Guarantee").next().unwrap_or_default();
         assert_has(
             top,
-            &["Crash of n1 after a kill", "segment 7 is missing", "last error", "--scenario"],
+            &["crash of n1 after a kill", "segment 7 is missing", "last error", "--scenario"],
         );
     }
     let scenario = project.read(findings.join("1.toml"));

@@ -80,12 +80,12 @@ fn every_source_has_the_same_row() {
         let index = dir.path().join(index.expect("a page").trim());
         assert!(reachable(&index).iter().any(|page| page.ends_with("findings/1.html")));
         assert!(
-            text(&index.with_file_name("junit.xml")).contains("<failure message=\"Crash of n1")
+            text(&index.with_file_name("junit.xml")).contains("<failure message=\"the segment has")
         );
         let summary = text(&index.with_file_name("summary.md"));
         let rows = Vec::from_iter(summary.lines().skip(6).take_while(|line| !line.is_empty()));
         let [row] = rows[..] else { panic!("{line}: {summary}") };
-        assert!(row.starts_with("| new | **Crash of n1") && row.contains("has vanished"), "{row}");
+        assert!(row.starts_with("| new | **the segment has vanished: crash of n1"), "{row}");
 
         let command = row.rsplit('`').nth(1).expect("a command");
         assert!(!command.contains(&*dir.path().to_string_lossy()), "{command}");

@@ -212,7 +212,7 @@ fn finish(root: &Path, running: Running, mut run: ChildRun) -> EndedJob {
     // The tracer reports a hang itself only if a single node has spun.
     if let Some(((sentence, time), folder)) = running.hang.clone().zip(run.folder.as_deref())
         && is_cut_off
-        && let Err(error) = spin::record_hang(folder, None, sentence, time)
+        && let Err(error) = spin::record_hang(folder, sentence, time)
     {
         platform::output::note(&format!("warning: cannot record that a run hung: {error}"));
     }

@@ -12,8 +12,9 @@ use report::exit_code::Exit;
 use report::recorded_run::RecordedRun;
 use report::trace::{Row, Trace};
 use report::{files, node_log};
-use runner::failure::START;
+use runner::failure::{SPIN, START};
 use runner::run::records::own_files;
+use runner::run::simulation::repetition;
 use runner::run::spec::observation;
 use runner::run::{World, detection};
 
@@ -38,6 +39,8 @@ use crate::scheduling::{Deadlines, FollowUps, PlannedRun, RunFeedback, RunSource
 const ERRORS_MAX: u32 = 8;
 /// Experiments and repetitions get the budget, and the CPU time so far, divided by this number.
 const PARTS_OF_BUDGET: u32 = 5;
+/// The search gives up the simulation once its runs with long loops have taken the budget divided by this number.
+const LOOPS_DIVISOR: u32 = 10;
 /// Minimum time between two saves of a search that is no shard.
 const SAVE_INTERVAL: Duration = Duration::from_secs(10);
 /// The next save waits for this multiple of the time that the last save took, because the files grow
@@ -83,6 +86,8 @@ pub(super) struct Hunt<'a> {
     /// The time that experiments and repetitions have taken, summed over their runs.
     on_findings: Duration,
     cpu_on_findings: Duration,
+    /// The time of the simulated runs in which a thread spun.
+    on_loops: Duration,
     errors_in_a_row: u32,
     /// The live status line. `None` once the budget is used up.
     pub(super) status: Option<Status>,
@@ -116,6 +121,7 @@ impl RunSource for Hunt<'_> {
 
     fn learn(&mut self, ended: &EndedJob, feedback: &RunFeedback<'_>) -> anyhow::Result<bool> {
         self.search.release(&ended.job, ended.run.took);
+        self.avoid_simulation_of_loops(ended);
         if let Some(started) = self.search.record_job_end(&ended.job.name) {
             if let Some(observe) = OBSERVER.get() {
                 observe(self.folder, &started, ended, self.cpu())?;
@@ -194,6 +200,7 @@ impl<'a> Hunt<'a> {
             retries: VecDeque::new(),
             on_findings: Duration::ZERO,
             cpu_on_findings: Duration::ZERO,
+            on_loops: Duration::ZERO,
             errors_in_a_row: 0,
             status: Some(Status::new(began, budget.search)),
             next_save: began,
@@ -293,6 +300,22 @@ impl<'a> Hunt<'a> {
                 "the system did not start with {nodes} nodes, so all further runs have fewer\n\
          hint: if it supports only 3 nodes, set `nodes = 3` under [options] in the adapter file"
             ));
+        }
+    }
+
+    /// Goes on in real runs if threads keep spinning in simulated ones, unless the user has chosen the world.
+    fn avoid_simulation_of_loops(&mut self, ended: &EndedJob) {
+        let has_spun = ended.evidence.failures.iter().any(|it| it.check == SPIN)
+            || ended.run.folder.as_deref().is_some_and(repetition::was_preempted);
+        // A shard must not pass with fewer worlds than it was asked for.
+        if !has_spun || self.search.plan.world.is_some() || self.shard.is_some() {
+            return;
+        }
+        self.on_loops += ended.budget_used();
+        if self.on_loops > self.budget.search / LOOPS_DIVISOR {
+            self.search.plan.world = Some(World::Real);
+            status::clear();
+            output::note("threads spin in simulated runs, so the search goes on in real runs");
         }
     }
 

@@ -20,6 +20,8 @@ const ENDS_MAX: usize = 256;
 const DEPTH_MAX: usize = 64;
 /// Time in which a new process may execute another program, and so get another name.
 const YOUTH: Duration = Duration::from_secs(1);
+/// Age from which a child may be traced. Its parent may want to trace it first, and most commands of a script end sooner.
+const TRACEABLE_AGE: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Default)]
 pub(super) struct Children {
@@ -39,6 +41,7 @@ struct Child {
     pidfd: OwnedFd,
     program: String,
     found: Instant,
+    is_main: bool,
 }
 
 #[derive(Debug)]
@@ -53,12 +56,21 @@ impl Children {
         self.stubs.insert(node, stub);
     }
 
-    /// Forgets the main process of a node that has just started. Its end is that of the node.
-    pub(super) fn forget_main(&mut self, node: NodeId) {
+    /// Marks the main process of a node that has just started. Its end is that of the node, and is not listed.
+    pub(super) fn mark_main(&mut self, node: NodeId) {
         self.scan();
         let stub = self.stubs.get(&node).copied();
-        self.running.retain(|child| Some(child.parent) != stub);
+        self.running.iter_mut().for_each(|child| child.is_main |= Some(child.parent) == stub);
         self.ends.retain(|end| Some(end.parent) != stub);
+    }
+
+    /// The processes that may be traced, with their nodes. A stub may trace its child until that is marked.
+    pub(super) fn traceable(&self) -> BTreeMap<i32, NodeId> {
+        let is_traceable = |child: &&Child| {
+            let is_of_stub = self.stubs.get(&child.node) == Some(&child.parent);
+            child.is_main || !is_of_stub && child.found.elapsed() >= TRACEABLE_AGE
+        };
+        self.running.iter().filter(is_traceable).map(|child| (child.pid, child.node)).collect()
     }
 
     /// The node to which a process or thread belongs.
@@ -108,13 +120,13 @@ impl Children {
         let pidfd = unsafe { libc::syscall(libc::SYS_pidfd_open, pid, 0) };
         // SAFETY: the kernel has just created it for this process.
         let pidfd = (pidfd >= 0).then(|| unsafe { OwnedFd::from_raw_fd(pidfd as i32) })?;
-        Some(Child { node, pid, parent, pidfd, program, found: Instant::now() })
+        Some(Child { node, pid, parent, pidfd, program, found: Instant::now(), is_main: false })
     }
 
-    fn note_end(&mut self, Child { node, parent, program, .. }: Child, status: i32) {
+    fn note_end(&mut self, Child { node, parent, program, is_main, .. }: Child, status: i32) {
         let child = SignalledChild { program, signal: libc::WTERMSIG(status) };
         let is_known = self.ends.iter().any(|end| end.node == node && end.child == child);
-        if libc::WIFSIGNALED(status) && !is_known && self.ends.len() < ENDS_MAX {
+        if libc::WIFSIGNALED(status) && !is_main && !is_known && self.ends.len() < ENDS_MAX {
             self.ends.push(End { node, parent, child });
         }
     }

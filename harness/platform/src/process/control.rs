@@ -240,17 +240,19 @@ impl ProcessControl for NodeProcesses {
         let isolation = self.isolation(node)?;
         let host_name = slot.host_name.clone().unwrap_or_else(|| node.to_string());
         let (plan, ends) = StubPlan::new(isolation, host_name, machine, command, output, clock)?;
+        self.watcher.crash_stacks().forget(node);
         // No scan may see a process of the node before its stub is known.
         let mut children = self.watcher.children();
         let forked = self.spawner.fork(plan)?;
         children.add_stub(node, forked.0);
         drop(children);
         let (stub, main) = Stub::await_start(forked, ends, &format!("start {node}"))?;
+        self.watcher.children().mark_main(node);
+        self.watcher.trace_processes();
         let main = match self.containment {
             Containment::Namespaces(_) => outer_pid(stub.pid, main),
             Containment::Subreaper(_) => Some(main),
         };
-        self.watcher.children().forget_main(node);
         // If the node ended before it could be inspected, reap() notices.
         let main = main.unwrap_or(stub.pid);
         slot.status = None;
@@ -301,6 +303,7 @@ impl ProcessControl for NodeProcesses {
         let mut slot = self.slot(node)?;
         slot.reap()?;
         if let Some(running) = &slot.running {
+            let is_paused = running.paused || !tree::none_stopped(&members(running)?);
             match slot.stop_signal {
                 // It may have ended meanwhile.
                 Some(signal) => {
@@ -309,8 +312,10 @@ impl ProcessControl for NodeProcesses {
                 }
                 None => self.signal(running, Signal::SIGTERM)?,
             }
-            // A paused process would not receive the signal.
-            self.signal(running, Signal::SIGCONT)?;
+            // A paused process would not receive the signal. In a traced one, SIGCONT interrupts waits.
+            if is_paused {
+                self.signal(running, Signal::SIGCONT)?;
+            }
             if running.ended_within(patience)? {
                 slot.reap()?;
             }
@@ -330,6 +335,15 @@ impl ProcessControl for NodeProcesses {
 
     fn take_signalled_children(&self, node: NodeId) -> Vec<SignalledChild> {
         self.watcher.children().take_ends(node)
+    }
+
+    fn crash_stack(
+        &self,
+        node: NodeId,
+        signal: i32,
+        program: Option<&str>,
+    ) -> Option<stacks::Stack> {
+        self.watcher.crash_stacks().find(node, signal, program)
     }
 
     fn state(&self, node: NodeId) -> ProcessState {

@@ -10,6 +10,8 @@
 
 mod children;
 mod control;
+mod crash_stacks;
+mod crashed_thread;
 pub(crate) mod image;
 mod log_pipe;
 mod meter;

@@ -4,8 +4,9 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::path::Path;
 
-use procfs::process::{Process, all_processes};
+use procfs::process::{Process, Task, all_processes};
 
 /// State letters of /proc: `R`, `S`, `D`, `T`, `Z`, ...
 type State = u8;
@@ -40,10 +41,18 @@ pub(crate) fn descendants(root: i32) -> io::Result<BTreeMap<i32, i32>> {
     Ok(tree.with_descendants(root).into_iter().skip(1).map(|pid| (pid, tree.0[&pid])).collect())
 }
 
-/// The state of every thread of a process; empty if it is gone.
+/// The state of every thread of a process; empty if it is gone. The short stops of a thread that the harness traces
+/// count as running.
 fn thread_states(pid: i32) -> Vec<State> {
     let tasks = Process::new(pid).and_then(|process| process.tasks()).into_iter().flatten();
-    tasks.flat_map(|task| task?.stat()).map(|stat| stat.state as State).collect()
+    let state = |task: Task| {
+        let state = task.stat().ok()?.state as State;
+        let is_own =
+            |tracer| tracer == 0 || Path::new(&format!("/proc/self/task/{tracer}")).exists();
+        let is_short = state == b't' && is_own(task.status().ok()?.tracerpid);
+        Some(if is_short { b'R' } else { state })
+    };
+    tasks.flatten().filter_map(state).collect()
 }
 
 /// The state of a process; none if it is gone.

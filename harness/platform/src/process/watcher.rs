@@ -19,6 +19,7 @@ use std::time::{Duration, Instant};
 use parking_lot::{Mutex, MutexGuard};
 
 use super::children::Children;
+use super::crash_stacks::CrashStacks;
 use super::notifications::{Call, CallKind, Listener};
 use crate::disk::Disk;
 use crate::{NodeId, PlatformError, output};
@@ -31,17 +32,23 @@ const SCAN_INTERVAL: Duration = Duration::from_millis(100);
 pub(super) struct Watcher {
     listener: io::Result<Listener>,
     children: Mutex<Children>,
+    crash_stacks: Mutex<CrashStacks>,
     disks: Mutex<BTreeMap<NodeId, Weak<Disk>>>,
 }
 
 impl Watcher {
     pub(super) fn start(listener: io::Result<Listener>) -> Result<Arc<Watcher>, PlatformError> {
-        let watcher =
-            Arc::new(Watcher { listener, children: Mutex::default(), disks: Mutex::default() });
+        let watcher = Arc::new(Watcher {
+            listener,
+            children: Mutex::default(),
+            crash_stacks: Mutex::default(),
+            disks: Mutex::default(),
+        });
         let weak = Arc::downgrade(&watcher);
         let watch = move || {
             while let Some(watcher) = weak.upgrade() {
-                watcher.step();
+                Arc::clone(&watcher).step();
+                watcher.trace_processes();
             }
         };
         let spawned = thread::Builder::new().name("node-watcher".to_owned()).spawn(watch);
@@ -51,6 +58,16 @@ impl Watcher {
 
     pub(super) fn children(&self) -> MutexGuard<'_, Children> {
         self.children.lock()
+    }
+
+    pub(super) fn crash_stacks(&self) -> MutexGuard<'_, CrashStacks> {
+        self.crash_stacks.lock()
+    }
+
+    /// Traces the processes of the last scan, for the stacks of their crashes.
+    pub(super) fn trace_processes(&self) {
+        let processes = self.children().traceable();
+        self.crash_stacks().update(&processes);
     }
 
     pub(super) fn attach_disk(&self, node: NodeId, disk: &Arc<Disk>) {

@@ -119,6 +119,13 @@ pub struct Failure {
     /// follows from this crash.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_first_of_last_process: bool,
+    /// The stack of the thread that died of a signal, or that spun. It is no part of the signature, because some
+    /// runs with the same failure lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stack: Option<stacks::Stack>,
+    /// For a spin: whether the loop went on while all other threads could run, so that the simulation is not its cause.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_endless: bool,
 }
 
 impl Failure {
@@ -136,6 +143,8 @@ impl Failure {
             first_sign: None,
             caused_by: Vec::new(),
             is_first_of_last_process: false,
+            stack: None,
+            is_endless: false,
         }
     }
 
@@ -145,6 +154,7 @@ impl Failure {
         let is_first_of_last_process =
             self.is_first_of_last_process || other.is_first_of_last_process;
         let exit = self.exit.clone().or_else(|| other.exit.clone());
+        let stack = self.stack.clone().or_else(|| other.stack.clone());
         if other.caused_by.is_empty() && !self.caused_by.is_empty() {
             *self = other;
         } else if !self.caused_by.is_empty() {
@@ -154,6 +164,7 @@ impl Failure {
         }
         self.is_first_of_last_process = is_first_of_last_process;
         self.exit = exit;
+        self.stack = stack;
     }
 
     /// The signal or status with which the failed process ended, if it did.

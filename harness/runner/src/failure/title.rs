@@ -1,5 +1,5 @@
-//! Builds the title of a failure: what happened, on which node, and under which fault. A title
-//! claims no cause. Pure.
+//! Builds the title of a failure: what happened, on which node, and under which fault. The title of a
+//! crash begins with its error. A title claims no cause. Pure.
 
 use std::collections::BTreeSet;
 
@@ -8,8 +8,8 @@ use record::FaultRecord;
 use report::words;
 
 use crate::failure::{
-    AGREEMENT, ASSERTIONS, COMMANDS, CRASH, Failure, IMPOSSIBLE_RESULT, RECOVERY, REPLICAS, SPIN,
-    START, TERMS, is_limit,
+    AGREEMENT, ANY, ASSERTIONS, COMMANDS, CRASH, Failure, IMPOSSIBLE_RESULT, RECOVERY, REPLICAS,
+    SPIN, START, Signature, TERMS, is_limit,
 };
 
 /// Maximum number of characters that a title quotes from a message of the system under test.
@@ -121,6 +121,15 @@ pub fn of(failure: &Failure, faults: &[FaultRecord]) -> String {
         failure.node.map(|node| format!(" {preposition} {node}")).unwrap_or_default()
     };
     let signature = &failure.signature;
+    let place = place(failure).map(|place| format!(" in {place}")).unwrap_or_default();
+    let faults = fault_phrase(failure, faults);
+    if signature.check == CRASH
+        && let Some(error) = error_of_crash(signature)
+    {
+        let child = signature.name.as_ref().map(|name| format!(" of {name}")).unwrap_or_default();
+        let node = node(if child.is_empty() { "of" } else { "on" });
+        return format!("{error}{place}: crash{child}{node}{faults}");
+    }
     let what = match (signature.check.as_str(), signature.anomaly.as_deref()) {
         (CRASH, _) => format!("Crash{}", node("of")),
         (START, _) => format!("No start{}", node("of")),
@@ -130,7 +139,7 @@ pub fn of(failure: &Failure, faults: &[FaultRecord]) -> String {
         (AGREEMENT, _) => "Nodes disagree".to_owned(),
         (ASSERTIONS, _) => "Failed assertion".to_owned(),
         (COMMANDS, _) => "Failed test command".to_owned(),
-        (SPIN, _) => format!("Endless loop{}", node("on")),
+        (SPIN, _) => format!("Endless loop{place}{}", node("on")),
         (check, _) if is_limit(check) => format!("Missed {check}"),
         (_, Some(IMPOSSIBLE_RESULT)) => {
             let operation = failure.wrong_operation().map(|it| format!(" of a {}", it.f));
@@ -145,11 +154,33 @@ pub fn of(failure: &Failure, faults: &[FaultRecord]) -> String {
     let quote = [&signature.name, &signature.message, &signature.ended]
         .into_iter()
         .flatten()
-        .find(|text| !text.is_empty() && *text != crate::failure::ANY);
+        .find(|text| !text.is_empty() && *text != ANY);
+    let quote = quote.map(|text| format!(": {}{place}", shorten_quote(text)));
+    format!("{what}{faults}{}", quote.unwrap_or_default())
+}
+
+fn shorten_quote(text: &str) -> String {
+    // An uncaught exception of C++ has its message after its type.
+    let text = text.split_once("what():  ").map_or(text, |(_, message)| message);
     // A leading `#` stands for the timestamp of a log line.
-    let quote = quote.map(|text| text.strip_prefix("# ").unwrap_or(text));
-    let quote = quote.map(|text| format!(": {}", words::shorten(text, QUOTE_MAX)));
-    format!("{what}{}{}", fault_phrase(failure, faults), quote.unwrap_or_default())
+    words::shorten(text.strip_prefix("# ").unwrap_or(text), QUOTE_MAX)
+}
+
+/// The message of a crash, or else its signal or exit status.
+fn error_of_crash(signature: &Signature) -> Option<String> {
+    let mut texts = [&signature.message, &signature.ended].into_iter().flatten();
+    texts.find(|text| !text.is_empty() && *text != ANY).map(|text| shorten_quote(text))
+}
+
+/// The function in which a failure happened, or its source file if only that is known.
+fn place(failure: &Failure) -> Option<String> {
+    let logged = failure.signature.location.as_deref().filter(|it| *it != ANY);
+    let logged = logged.and_then(|location| location.split(" in ").next());
+    let function = logged.or_else(|| failure.stack.as_ref()?.function.as_deref())?;
+    // The name of a Go function begins with the path of its package.
+    let is_of_go = failure.signature.location.as_ref().is_none_or(|it| it.contains(".go"));
+    let short = function.rsplit_once('/').filter(|(_, name)| is_of_go && name.contains('.'));
+    Some(words::shorten(short.map_or(function, |(_, name)| name), QUOTE_MAX))
 }
 
 fn describe_anomaly(anomaly: &str) -> Option<String> {
@@ -230,7 +261,6 @@ mod tests {
     use report::fixtures;
 
     use super::*;
-    use crate::failure::Signature;
 
     #[test]
     fn a_loss_of_an_early_write_is_not_without_faults() {
@@ -259,6 +289,28 @@ mod tests {
         (fault.description, fault.targets) =
             ("partition: leader: n1 | n2 n3".to_owned(), vec!["n1".to_owned().try_into().unwrap()]);
         assert_eq!(of(&lost, &[fault]), "Lost write after a partition of the leader");
+    }
+
+    #[test]
+    fn the_title_of_a_crash_begins_with_its_error_and_names_its_function() {
+        let title = |fields: &str, function: Option<&str>| {
+            let signature = Signature::example(&format!("check = 'crash', {fields}"));
+            let mut crash = Failure::new(signature, Some(record::NodeId(1)), String::new());
+            let function = function.map(str::to_owned);
+            crash.stack = Some(stacks::Stack { function, lines: Vec::new() });
+            of(&crash, &[]).replace(" without faults", "")
+        };
+        let of_cpp =
+            "message = \"terminate called after throwing an instance of 'E' what():  no vote\"";
+        assert_eq!(title(of_cpp, Some("db::apply")), "no vote in db::apply: crash of n1");
+        let of_go =
+            "message = 'panic: no vote', location = 'a.org/db/raft.(*log).get in raft/a.go:7'";
+        assert_eq!(title(of_go, None), "panic: no vote in raft.(*log).get: crash of n1");
+        let of_rust = "message = 'panicked: no vote', location = 'src/log.rs'";
+        assert_eq!(title(of_rust, None), "panicked: no vote in src/log.rs: crash of n1");
+        let of_child = "ended = 'SIGBUS', name = 'worker'";
+        assert_eq!(title(of_child, Some("flush")), "SIGBUS in flush: crash of worker on n1");
+        assert_eq!(title("ended = 'SIGSEGV'", None), "SIGSEGV: crash of n1");
     }
 
     #[test]

@@ -44,15 +44,15 @@ pub enum WorldError {
     Forbidden(String),
     /// A thread runs, but does nothing that the tracer could see.
     #[error(
-        "{program} (thread {thread}) has made no system call for {seconds} s\n\
-         hint: it may be busy-waiting for another thread, which never ends in simulation"
+        "{program} (thread {thread}) has computed for {seconds} s without system calls\n\
+         hint: it may be busy-waiting for another thread; use --world real"
     )]
     Spins {
         /// The name of the program.
         program: String,
         /// The number of the thread.
         thread: u32,
-        /// Real time without a system call.
+        /// The time without system calls.
         seconds: u64,
     },
     /// The process of the tracer failed.

@@ -76,6 +76,9 @@ pub struct Setup {
     /// Whether a node that spins ends the world with [`Outcome::spin`](crate::Outcome::spin), in
     /// place of an error.
     pub reports_spins: bool,
+    /// The CPU time for which a thread may compute without a system call before it is preempted; see
+    /// [`Outcome::preempted`](crate::Outcome::preempted). The default is five seconds.
+    pub computation_limit: Option<Duration>,
     /// Gives each node its own /tmp, /dev/shm and IPC namespace, and a pipe for its output. The tracer calls the
     /// function once, inside the simulation's file system.
     pub own_machines: Option<fn(&WorldOptions) -> PrepareTmp>,

@@ -26,22 +26,32 @@ pub struct Outcome {
     /// The status is then 137.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub spin: Option<Spin>,
+    /// The first thread that was preempted, at a place that depends on the machine. From there on, the same seed may
+    /// give another run.
+    pub preempted: Option<Spin>,
+    /// The virtual time of [`Request::Begin`](crate::requests::Request::Begin).
+    pub began: Option<Duration>,
     /// The resources that the nodes used since [`Request::Begin`](crate::requests::Request::Begin).
     #[serde(default)]
     pub resources: Vec<resources::Sample>,
 }
 
-/// A node that computed without end. The first program never counts as one, and neither does a node
-/// that is blocked in the kernel.
+/// A thread that computed for long.
 ///
-/// Either a thread of the node made no system call up to the tracer's limit, or the node had taken
-/// at least 90 % of the last 4 real seconds when a second stop signal aborted the world.
+/// A spin ends the world if preempted threads have reached the tracer's limits, or if a node had taken at
+/// least 90 % of the last 4 real seconds when a second stop signal aborted the world.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Spin {
-    /// The node, from 1.
+    /// The node; 0 for a child of the first program.
     pub node: u16,
     /// The name of the program.
     pub program: String,
+    /// The stack of the thread. After several preemptions, it begins at the function with the loop.
+    pub stack: stacks::Stack,
+    /// The virtual time at which the tracer noticed the loop.
+    pub since: Duration,
+    /// Whether the thread went on for seconds without a system call, although all other threads could run.
+    pub is_endless: bool,
 }
 
 /// A call that a program made, and that the world refused.

@@ -133,6 +133,18 @@ pub enum Request {
     EndStalls,
     /// Ends the storm that crashes nodes. Answered by the number of its crashes.
     EndCrashes,
+    /// Asks for the stack of the last process that died of this signal since the node's start. Answered by an
+    /// optional [`stacks::Stack`].
+    CrashStack {
+        /// The node.
+        node: u16,
+        /// The number of the signal.
+        signal: i32,
+        /// The name of the process's program; `None` stands for any.
+        program: Option<String>,
+    },
+    /// Marks the final stop of the nodes. From now on a node that spins is killed. Empty response.
+    End,
 }
 
 /// The length that the log of a node has reached at some moment.

@@ -334,6 +334,14 @@ impl World {
     }
 }
 
+/// Whether an address of a thread is in the page of a stub.
+pub(crate) fn is_in_stub(thread: Tracee, address: u64) -> bool {
+    /// Covers the displaced instructions, and enough of the stub to recognise it.
+    const START: usize = 128;
+    let start: [u8; START] = thread.read_code(address - address % PAGE);
+    memchr::memmem::find(&start, &stub()[..START / 4]).is_some()
+}
+
 /// Writes a stub to a new page, and a jump to it over the instructions in front of `instruction`.
 fn patch(thread: Tracee, instruction: u64, displaced: &[u8], page: u64) -> std::io::Result<()> {
     let mut code = [displaced, stub()].concat();

@@ -3,11 +3,9 @@
 use std::collections::BTreeMap;
 
 use crate::WorldError;
-use crate::debugging::stacks::Stacks;
 use crate::events::{Call, Event, Kind, Observe, Observed};
 use crate::faults::triggered_faults::Occurrence;
 use crate::tracer::files::Key;
-use crate::tracer::tables::Id;
 use crate::tracer::world::World;
 
 /// Maximum number of recorded calls, and separately of other recorded events.
@@ -25,7 +23,6 @@ pub(crate) struct Observing {
     logs: BTreeMap<u16, ([Key; 2], Vec<u8>)>,
     /// Number of each node's changes to files.
     changes: BTreeMap<u16, u64>,
-    stacks: Stacks,
 }
 
 impl Observing {
@@ -106,16 +103,11 @@ impl World {
         }
         let Occurrence { node, thread, kind, name } = event;
         let thread = thread.filter(|_| wanted.has_details);
-        let stack = thread.and_then(|id| self.stack_of(id, kind == Kind::Call)).unwrap_or_default();
+        let stack =
+            thread.map(|id| self.own_functions_of(id, kind == Kind::Call)).unwrap_or_default();
         let time = self.clock.now.cast_signed();
         let event = Event { time, node, kind, name, stack, is_struck: triggers_fault };
         self.observing.observed.events.push(event);
-    }
-
-    fn stack_of(&mut self, id: Id, is_at_entry: bool) -> Option<Vec<String>> {
-        let tracee = self.threads.get(&id)?.tracee;
-        let maps = self.enclosure.read_proc_file(tracee.0, "maps").ok()?;
-        self.observing.stacks.unwind(tracee, &String::from_utf8_lossy(&maps), is_at_entry)
     }
 
     /// The records at the end of the world, if any were wanted.

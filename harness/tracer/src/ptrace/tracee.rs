@@ -72,6 +72,8 @@ pub(crate) enum Stop {
     Signal(i32),
     /// It waits for another thread in a loop, without a system call.
     BusyWait,
+    /// It was interrupted, after it had computed for this long without a stop.
+    Preempted(std::time::Duration),
     /// It sleeps in the kernel until another thread wakes it.
     Sleeps,
     /// A stop that the tracer ignores.

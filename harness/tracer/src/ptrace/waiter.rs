@@ -10,7 +10,7 @@ use std::time::Duration;
 use crate::ptrace::switches::real_time;
 use crate::ptrace::tracee::{Stop, Tracee, stop};
 
-/// Longest time that a thread may run without a stop.
+/// Longest time that a thread may go without a stop, if it cannot be preempted.
 const TIMEOUT: Duration = Duration::from_secs(120);
 /// Microseconds between two interrupts of a wait.
 const LOOK: libc::suseconds_t = 20_000;

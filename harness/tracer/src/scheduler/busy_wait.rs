@@ -9,17 +9,18 @@
 //! follows from the virtual time. That place varies, because the loop may hold a lock at some.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 use std::{io, mem};
 
 use iced_x86::{Decoder, DecoderOptions, InstructionInfoFactory, Mnemonic, OpAccess, Register};
 
-use crate::WorldError;
 use crate::debugging::breakpoints::BREAKPOINT;
 use crate::ptrace::tracee::{Registers, Stop, Tracee, Until, rewind_to_call};
 use crate::ptrace::waiter::{NoStop, Waiter};
 use crate::record::log::hash;
 use crate::tracer::tables::Id;
 use crate::tracer::world::World;
+use crate::{WorldError, clock, direct};
 
 /// Maximum number of instructions that are single-stepped in search of a loop.
 const STEPS_MAX: usize = 1_000;
@@ -53,7 +54,7 @@ struct State {
 }
 
 impl World {
-    /// Waits until a thread that was resumed stops, sleeps or is found in a busy wait.
+    /// Waits until a thread that was resumed stops, sleeps, is found in a busy wait, or must be preempted.
     pub(crate) fn wait_for_stop(&mut self, id: Id, has_signal: bool) -> Result<Stop, NoStop> {
         let known = self.threads.get(&id).ok_or_else(lost)?;
         let thread = known.tracee;
@@ -68,6 +69,7 @@ impl World {
         let ids = [thread, first.map_or(thread, |process| Tracee(process.outside))];
         let in_call = known.in_call;
         let mut began = None;
+        let mut computed_at_first = None;
         let mut computed_before = None;
         let mut long = COMPUTES_LONG;
         loop {
@@ -81,11 +83,19 @@ impl World {
                 continue;
             }
             let Some(computed) = self.user_time(thread) else { continue };
-            if computed >= *computed_before.get_or_insert(computed) + long {
+            let in_turn = computed.saturating_sub(*computed_at_first.get_or_insert(computed));
+            let in_turn = Duration::from_millis(10 * in_turn);
+            let is_overdue = self.computation_limit(id).is_some_and(|limit| in_turn >= limit);
+            if is_overdue || computed >= *computed_before.get_or_insert(computed) + long {
                 computed_before = Some(computed);
                 long = (2 * long).min(COMPUTES_LONG_MAX);
                 if let Some(stop) = interrupt(&mut self.waiter, thread)? {
                     return Ok(stop);
+                }
+                // The tracer's code in the process shares its variables between threads.
+                let rip = thread.registers()?.rip;
+                if is_overdue && !clock::is_own_code(rip) && !direct::is_in_stub(thread, rip) {
+                    return Ok(Stop::Preempted(in_turn));
                 }
                 if let Some(stop) = self.step_and_resume(thread)? {
                     return Ok(stop);

@@ -57,15 +57,21 @@ impl World {
         self.wake_signalled(process);
     }
 
-    /// The signals to which the process of a thread does not react.
-    fn ignored_signals(&self, thread: &Thread) -> u64 {
+    /// The signals that the process of a thread has set to be ignored, and those for which it has a handler.
+    fn ignored_and_caught(&self, thread: &Thread) -> [u64; 2] {
         let status = self.enclosure.read_proc_file(thread.tracee.0, "status").unwrap_or_default();
         let status = String::from_utf8_lossy(&status);
         let set = |name: &str| {
             let digits = status.lines().find_map(|line| line.strip_prefix(name));
             digits.and_then(|digits| u64::from_str_radix(digits.trim(), 16).ok()).unwrap_or(0)
         };
-        set("SigIgn:") | HARMLESS & !set("SigCgt:")
+        ["SigIgn:", "SigCgt:"].map(set)
+    }
+
+    /// The signals to which the process of a thread does not react.
+    fn ignored_signals(&self, thread: &Thread) -> u64 {
+        let [ignored, caught] = self.ignored_and_caught(thread);
+        ignored | HARMLESS & !caught
     }
 
     /// The pending signals that a thread would act on if it ran.
@@ -193,6 +199,11 @@ impl World {
         let Some(thread) = self.threads.get(&id) else { return Ok(()) };
         let stops = signal_bit(signal) & STOPPING != 0
             && signal_bit(signal) & self.ignored_signals(thread) != 0;
+        let is_fatal = stacks::CRASH_SIGNALS.contains(&signal)
+            && self.ignored_and_caught(thread).iter().all(|set| set & signal_bit(signal) == 0);
+        if is_fatal {
+            self.note_crash(node, id, signal);
+        }
         if stops {
             self.note_refusal(id, "being stopped by a signal");
         } else if let Some(thread) = self.threads.get_mut(&id) {

@@ -37,7 +37,12 @@ impl World {
         let known = self.clock.now;
         self.clock.read_back_time(node);
         self.clock.now = self.clock.now.max(known);
-        Some(Spin { node, program: self.program_of(thread) })
+        // An abort leaves the thread of an unfinished turn running.
+        let tracee = self.threads.get(&thread)?.tracee;
+        if tracee.registers().is_err() && !self.is_blocked(thread) {
+            let _ = tracee.send_stop().and_then(|()| tracee.wait());
+        }
+        Some(self.describe_spin(node, thread))
     }
 
     fn main_thread(&self, node: u16) -> Option<Id> {

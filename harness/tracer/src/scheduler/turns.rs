@@ -77,6 +77,7 @@ impl World {
                     let until = self.clock.now + BUSY_WAIT_PAUSE;
                     self.threads.set_state(id, State::Waiting(Wait::Busy, until));
                 }
+                Stop::Preempted(computed) => self.preempt(id, computed)?,
                 Stop::Sleeps => self.threads.set_state(id, State::Waiting(Wait::Kernel, u64::MAX)),
                 Stop::Executed => self.drop_other_threads(id),
                 Stop::Other => {}
@@ -177,6 +178,7 @@ impl World {
     fn call_began(&mut self, id: Id, turn: &mut Turn) -> Result<bool, WorldError> {
         let thread = self.threads.get(&id).ok_or(WorldError::Lost)?;
         let registers = thread.tracee.registers().map_err(WorldError::Trace)?;
+        self.preemptions.note_call(id);
         if self.take_free_poll(&registers, turn) {
             return Ok(false);
         }

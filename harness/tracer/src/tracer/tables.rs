@@ -146,6 +146,8 @@ pub(crate) struct Node {
     pub(crate) is_paused: bool,
     /// Child processes that died of a signal, and that the first program has not fetched yet.
     pub(crate) signalled_children: Vec<SignalledChild>,
+    /// The latest processes that died of a crash signal since its last start, the main one included.
+    pub(crate) crashes: Vec<(SignalledChild, stacks::Stack)>,
     /// Source of everything random that its programs ask for.
     pub(crate) random: ChaCha8Rng,
 }

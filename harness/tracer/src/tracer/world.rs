@@ -7,7 +7,7 @@
 //! ```
 //!
 //! Invariant: every decision follows from the seed and from what the programs did before, never
-//! from the machine.
+//! from the machine. The one exception is [`crate::scheduler::preemption`], which the outcome reports.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs::File;
@@ -40,6 +40,7 @@ use crate::ptrace::waiter::{Waiter, end_interrupts, interrupt_waits};
 use crate::record::cache::Cache;
 use crate::record::fingerprint::Fingerprint;
 use crate::record::log::{EVENT, Log, Record, hash, short_hash};
+use crate::scheduler::preemption::Preemptions;
 use crate::scheduler::schedule::{Schedule, rng_for};
 use crate::scheduler::threads::Threads;
 use crate::scheduler::time_shares::TimeShares;
@@ -119,10 +120,12 @@ pub(crate) struct World {
     pub(crate) observing: Observing,
     pub(crate) meters: Meters,
     pub(crate) breakpoints: Breakpoints,
+    pub(crate) unwinder: stacks::Unwinder,
     pub(crate) halting: Option<PendingHalt>,
     pub(crate) schedule: Schedule,
     /// None without [`Setup::reports_spins`].
     pub(crate) time_shares: Option<TimeShares>,
+    pub(crate) preemptions: Preemptions,
     pub(crate) refusals: Refusals,
     pub(crate) threads: Threads,
     /// Threads that run before all others, to receive a signal that was sent to their process.
@@ -198,8 +201,10 @@ impl World {
             observing: Observing::new(setup.observe.clone()),
             meters: Meters::default(),
             breakpoints: Breakpoints::default(),
+            unwinder: stacks::Unwinder::default(),
             halting: setup.halt.clone().map(PendingHalt::new),
             time_shares: setup.reports_spins.then(|| TimeShares::new(real_time())),
+            preemptions: Preemptions::new(setup.computation_limit),
             refusals: Refusals::default(),
             threads: Threads::default(),
             receivers: VecDeque::new(),
@@ -253,6 +258,8 @@ impl World {
             read_only: read_only.collect(),
             observed,
             spin,
+            preempted: self.preemptions.first.take(),
+            began: Some(self.log_lengths.began).filter(|it| *it > 0).map(Duration::from_nanos),
             resources: std::mem::take(&mut self.meters.samples),
         })
     }
@@ -448,11 +455,13 @@ impl World {
             status: None,
             is_paused: false,
             signalled_children: Vec::new(),
+            crashes: Vec::new(),
             random: random(),
         });
         node.main = Some(process);
         node.status = None;
         node.is_paused = false;
+        node.crashes.clear();
         Ok(())
     }
 

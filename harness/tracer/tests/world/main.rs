@@ -41,6 +41,7 @@ fn main() {
             println!("{ended:?}");
         }
         ["spin", role] => spins::first_program(role),
+        ["loop-world", role, folder] => spins::run_impatient_world(role, folder.as_ref()),
         ["spin-world", role, reports_spins, folder] => {
             spins::run_world(role, *reports_spins == "true", folder.as_ref());
         }

@@ -421,6 +421,7 @@ fn node(role: &str) {
         "echo" => networks::echo(),
         "racing" => schedules::racing(),
         "counting" => spins::counting(),
+        "waiting" => spins::waiting(),
         "yielding" => spins::yielding(),
         "syncs" => nix::unistd::sync(),
         "careful" => crashes::node(false),

@@ -16,7 +16,7 @@ use report::log_lines::{self, Line};
 use systems::LogRules;
 
 use super::expected_errors::Expected;
-use super::node_logs::tail;
+use super::node_logs::{RAISED_IN, tail};
 use super::{crash_report, excuses};
 use crate::failure::{CRASH, Failure, Signature, without_numbers};
 
@@ -107,7 +107,22 @@ pub(in crate::run) fn of_node(
             listed.push(Failure::new(Signature::of_check(CRASH), Some(node), sentence));
         }
     }
+    link_type_to_message(&mut crashes);
     [crashes, errors].concat()
+}
+
+/// The message of an uncaught C++ exception is an entry of its own if it has a fatal level. Puts the line with the
+/// exception's type on the same page.
+fn link_type_to_message(crashes: &mut [Failure]) {
+    let says = |it: &Failure, part: &str| {
+        it.signature.message.as_ref().is_some_and(|it| it.contains(part))
+    };
+    let is_type = |it: &Failure| says(it, "terminate called after");
+    let messages = crashes.iter().filter(|it| says(it, "what():") && !is_type(it));
+    let messages = Vec::from_iter(messages.map(|it| it.signature.clone()));
+    for crash in crashes.iter_mut().filter(|it| is_type(it) && !says(it, "what():")) {
+        crash.caused_by.extend(messages.iter().cloned());
+    }
 }
 
 /// The output of one process of a node.
@@ -268,6 +283,14 @@ pub(in crate::run) fn of_child(node: NodeId, signal: &str, program: &str) -> Fai
         Some(node),
         format!("{node} had a child process that died of {signal}: {program}"),
     )
+}
+
+/// Adds the stack of its thread to a crash. The sentence gets the function, unless the log has named a place.
+pub(in crate::run) fn with_stack(mut crash: Failure, stack: Option<stacks::Stack>) -> Failure {
+    let function = stack.as_ref().and_then(|stack| stack.function.as_ref());
+    let function = function.filter(|_| crash.signature.location.is_none());
+    crash.check.summary.extend(function.map(|function| format!("{RAISED_IN}{function}]")));
+    Failure { stack, ..crash }
 }
 
 /// The failure that a background client or a watcher has reported in these words.

@@ -28,7 +28,7 @@ use tracer::{
 };
 use workloads::checker::{Check, Verdict};
 
-use super::platform::NOTES;
+use super::platform::{NOTES, REPEATS};
 use super::repetition::WorldFile;
 use super::spin;
 use super::{listed_storms, places, summary};
@@ -195,11 +195,15 @@ fn trace(options: &ResolvedRun) -> anyhow::Result<Option<EndedSimulation>> {
         error => error.into(),
     })?;
     info.host[ABOUT_WORLD] = summary::sentences(&outcome).into();
+    if outcome.preempted.is_some() {
+        info.platform_notes.retain(|note| note != REPEATS);
+    }
     files::write_run(&folder, &info)?;
     let lines = outcome.resources.iter().map(|sample| Ok(serde_json::to_string(sample)? + "\n"));
     fs::write(folder.join(resources::FILE), lines.collect::<serde_json::Result<String>>()?)?;
     let limits = summary::limits(&outcome);
     let refused = summary::refused_calls(&outcome);
+    let preemption = summary::preemption(&outcome);
     if let Some(mut observed) = outcome.observed {
         let outside = |path: &String| on_machine(&places, path.as_ref()).display().to_string();
         observed.programs = observed.programs.iter().map(outside).collect();
@@ -210,6 +214,7 @@ fn trace(options: &ResolvedRun) -> anyhow::Result<Option<EndedSimulation>> {
         files: outcome.files,
         limits: limits.clone(),
         refused,
+        preemption,
         places: Some(places),
         user: Some(nix::unistd::getuid().as_raw()),
         open_files: Some(resources::limits::files_in_world()?),
@@ -217,7 +222,7 @@ fn trace(options: &ResolvedRun) -> anyhow::Result<Option<EndedSimulation>> {
     files::write_json(&folder.join(WORLD), &world)?;
     let ended = world.ended;
     match ended.status {
-        _ if let Some(spin) = &outcome.spin => spin::record(&folder, spin, &ended)?,
+        _ if let Some(spin) = &outcome.spin => spin::record(&folder, spin, &ended, outcome.began)?,
         exit_code::VALID => {}
         exit_code::UNKNOWN => return Ok(None),
         status => {

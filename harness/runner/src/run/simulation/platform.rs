@@ -31,12 +31,14 @@ const LOOK_AGAIN: Duration = Duration::from_millis(5);
 /// The pause grows to the time that the node has taken so far, divided by this number.
 const BACKOFF_DIVISOR: u32 = 16;
 
+/// The one of the [`NOTES`] that is untrue of a run with a preemption.
+pub(super) const REPEATS: &str = "exact: the same seed, programs and machine give the same history, \
+     byte for byte; the command `replay FOLDER` repeats the run and compares the two";
 /// Differences from real machines, for the report.
 pub(super) const NOTES: [&str; 7] = [
     "deterministic simulation: the unchanged server programs ran under a tracer, one thread at a \
      time, with a virtual clock; all times of the run are virtual",
-    "exact: the same seed, programs and machine give the same history, byte for byte; the command \
-     `replay FOLDER` repeats the run and compares the two",
+    REPEATS,
     "exact: faults begin and end at the planned moment of virtual time",
     "not exact: computing takes no time, so overload and long pauses of a garbage collector never \
      show",
@@ -194,6 +196,16 @@ impl ProcessControl for SimulatedPlatform {
             signal: end.signal,
         };
         ends.into_iter().map(converted).collect()
+    }
+
+    fn crash_stack(
+        &self,
+        node: NodeId,
+        signal: i32,
+        program: Option<&str>,
+    ) -> Option<stacks::Stack> {
+        let program = program.map(str::to_owned);
+        send(&Request::CrashStack { node: node.0, signal, program }).ok()?
     }
 
     fn state(&self, node: NodeId) -> ProcessState {

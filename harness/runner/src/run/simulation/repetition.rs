@@ -33,6 +33,9 @@ pub(super) struct WorldFile {
     /// The system calls that the simulation refused.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) refused: BTreeSet<String>,
+    /// Why the run may not repeat, if the tracer has preempted a thread.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) preemption: Option<String>,
     /// None for runs of earlier releases, which have the paths of the machine.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) places: Option<FixedPlaces>,
@@ -69,6 +72,11 @@ pub fn read_simulation_end(run: &Path) -> Option<Ended> {
 /// fail there although it is correct.
 pub fn has_met_limits(run: &Path) -> bool {
     read(run).is_some_and(|world| !world.limits.is_empty())
+}
+
+/// Whether the tracer has preempted a thread of the run, at a place that no other run repeats.
+pub fn was_preempted(run: &Path) -> bool {
+    read(run).is_some_and(|world| world.preemption.is_some())
 }
 
 /// The calls of the run that Linux would have performed, each with its program.
@@ -209,6 +217,10 @@ pub fn compare(before: &Path, now: &Path) -> io::Result<Repetition> {
             format!("{name:<14} differs from line {line} on")
         });
     }
+    let preemption = [before, now].into_iter().find_map(|run| read(run)?.preemption);
+    lines.extend(
+        preemption.map(|sentence| format!("preemption     {}", output::one_line(&sentence))),
+    );
     let calls = |run: &Path| run.join(tracer::CALLS);
     if !calls(before).exists() {
         lines.push(format!("system calls   not compared: an export leaves out {}", tracer::CALLS));

@@ -17,28 +17,58 @@ use crate::run::records::cut_off;
 ///
 /// # Errors
 /// Fails if the node spun before the first operation, where it says nothing about faults.
-pub(super) fn record(folder: &Path, spin: &Spin, ended: &Ended) -> anyhow::Result<()> {
-    let summary = format!("n{} spins in {}", spin.node, output::one_line(&spin.program));
-    let reason = "it computes without end, so no other thread can run. A loop that counts while it \
-                  waits for another thread does that only in a simulated run";
+pub(super) fn record(
+    folder: &Path,
+    spin: &Spin,
+    ended: &Ended,
+    began: Option<Duration>,
+) -> anyhow::Result<()> {
+    let summary = format!("n{} spins in {}", spin.node, place(spin));
+    // A thread that loops from the start of its node on may be meant to poll.
+    let is_endless = spin.is_endless && began.is_some_and(|began| began <= spin.since);
+    let reason = match is_endless {
+        true => "the loop makes no system call, and went on while all other threads could run",
+        false => {
+            "the simulation can hardly advance. A loop that waits for another thread may end sooner in a real run"
+        }
+    };
     let has_begun = folder.join("history.jsonl").metadata().is_ok_and(|history| history.len() > 0);
     anyhow::ensure!(
         has_begun,
         "{summary} before the first operation: {reason}\nhint: use --world real"
     );
+    let sentence = format!("{summary}: {reason}");
+    let hang = Failure {
+        stack: Some(spin.stack.clone()),
+        is_endless,
+        ..Failure::new(Signature::of_check(SPIN), Some(NodeId(spin.node)), sentence)
+    };
+    let facts = RunFacts {
+        end: nanoseconds(ended.virtual_time.saturating_sub(began.unwrap_or_default())),
+        began_at: began.map(|began| tracer::WALL_START + nanoseconds(began)),
+        ..RunFacts::default()
+    };
+    complete_files(folder, hang, facts)
+}
 
-    record_hang(folder, Some(NodeId(spin.node)), format!("{summary}: {reason}"), ended.virtual_time)
+/// The function and the program of a loop, such as `db::Log::read of server`.
+pub(super) fn place(spin: &Spin) -> String {
+    let function = spin.stack.function.as_ref().map(|function| format!("{function} of "));
+    function.unwrap_or_default() + &output::one_line(&spin.program)
 }
 
 /// Completes the files of a run whose simulation was aborted at the virtual time `end`, because of the hang that the
-/// sentence describes. `node` is the node that spun, if the tracer could name one.
-pub fn record_hang(
-    folder: &Path,
-    node: Option<NodeId>,
-    sentence: String,
-    end: Duration,
-) -> anyhow::Result<()> {
-    let end = u64::try_from(end.as_nanos()).unwrap_or(u64::MAX);
+/// sentence describes, and for which the tracer has named no node.
+pub fn record_hang(folder: &Path, sentence: String, end: Duration) -> anyhow::Result<()> {
+    let hang = Failure::new(Signature::of_check(SPIN), None, sentence);
+    complete_files(folder, hang, RunFacts { end: nanoseconds(end), ..RunFacts::default() })
+}
+
+fn nanoseconds(time: Duration) -> u64 {
+    u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
+}
+
+fn complete_files(folder: &Path, hang: Failure, facts: RunFacts) -> anyhow::Result<()> {
     // A panic often ends one thread and leaves the others in a busy loop, so the logs may have the cause.
     let crashes = cut_off::find_failures(folder).unwrap_or_else(|error| {
         output::note(&format!(
@@ -46,9 +76,8 @@ pub fn record_hang(
         ));
         Vec::new()
     });
-    let facts = RunFacts { end, node_findings: sentences(&crashes), ..RunFacts::default() };
+    let facts = RunFacts { node_findings: sentences(&crashes), ..facts };
     files::write_json(&folder.join("facts.json"), &facts)?;
-    let hang = Failure::new(Signature::of_check(SPIN), node, sentence);
     files::write_json(&folder.join(recorded_run::NODE_CHECKS), &[&hang.check])?;
     crashes::write_of_nodes(folder, &[crashes, vec![hang]].concat())?;
     super::outside::rename_paths(folder)

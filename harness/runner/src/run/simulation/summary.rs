@@ -31,7 +31,22 @@ pub(super) fn sentences(outcome: &Outcome) -> Vec<String> {
     let processors = words::format_count(outcome.processors, "processor");
     let mut sentences = vec![format!("simulated; programs saw {processors}")];
     sentences.extend(limits(outcome));
+    sentences.extend(preemption(outcome));
     sentences
+}
+
+/// Says why the run may not repeat, if a thread was preempted.
+pub(super) fn preemption(outcome: &Outcome) -> Option<String> {
+    let spin = outcome.preempted.as_ref()?;
+    let owner = if spin.node == 0 { "a client".to_owned() } else { format!("n{}", spin.node) };
+    let moment = match outcome.began.and_then(|began| spin.since.checked_sub(began)) {
+        Some(time) => format!("at {}", words::format_time(time.as_nanos() as u64)),
+        None => "before the first operation".to_owned(),
+    };
+    Some(format!(
+        "a replay may differ: {owner} was preempted {moment}, after seconds without a system call in {}",
+        super::spin::place(spin)
+    ))
 }
 
 /// The system calls that the simulation refused and Linux would have performed, each with its program.

@@ -74,6 +74,14 @@ fn real_crashes_are_named_by_their_root_cause_their_function_and_their_path() {
 }
 
 #[test]
+fn the_type_of_an_exception_follows_from_its_fatal_message() {
+    let text = "terminate called after throwing an instance of 'E'\n  what():  FATAL no vote\n";
+    let [of_type, of_message] = &found_with(text, &under_faults(), "")[..] else { panic!() };
+    assert_eq!(of_type.caused_by, std::slice::from_ref(&of_message.signature));
+    assert!(of_message.caused_by.is_empty());
+}
+
+#[test]
 fn a_crash_in_any_thread_is_one_failure_also_after_a_disk_fault() {
     let go_stack = "goroutine 7 [running]:\npanic({0x1})\n\truntime/panic.go:8 +0x2\nmain.f()";
     for text in [

@@ -54,8 +54,10 @@ impl Cluster {
                 && self.is_unlisted_signal(node, 128 + number)
                 && !(signal == Signal::SIGABRT && is_announced())
             {
+                let stack = self.platform.process().crash_stack(node, number, Some(&program));
                 let program = program.escape_debug().to_string();
-                self.note_crash(crashes::of_child(node, signal.as_str(), &program));
+                let crash = crashes::of_child(node, signal.as_str(), &program);
+                self.note_crash(crashes::with_stack(crash, stack));
             }
         }
     }

@@ -2,6 +2,8 @@
 
 use platform::{NodeId, ProcessState};
 use systems::LogRules;
+use systems::service::CRASH_STATUSES;
+use tracer::requests::Request;
 
 use super::{Cluster, ClusterError, STOP_TIMEOUT};
 use crate::failure::{Failure, START, Signature, sentences};
@@ -23,6 +25,7 @@ impl Cluster {
             (!is_expected).then(|| self.exit_failure(node, status))
         }));
         self.killed().extend(&self.nodes);
+        self.tell_world(&Request::End);
         std::thread::scope(|scope| {
             for &node in &self.nodes {
                 // The platform reports nodes that it could not stop; they end with the harness.
@@ -85,7 +88,9 @@ impl Cluster {
     }
 
     pub(super) fn exit_failure(&self, node: NodeId, status: Option<i32>) -> Failure {
-        self.read_log(node, |log| log.exit(node, status))
+        let signal = status.filter(|it| CRASH_STATUSES.contains(it)).map(|status| status - 128);
+        let stack = signal.and_then(|it| self.platform.process().crash_stack(node, it, None));
+        crashes::with_stack(self.read_log(node, |log| log.exit(node, status)), stack)
     }
 
     pub(super) fn log_start(&self, node: NodeId) -> u64 {
@@ -105,11 +110,10 @@ impl Cluster {
             ClusterError::Platform(_) => None,
             ClusterError::NodeDied { node, status, .. } => {
                 let exit = self.exit_failure(*node, Some(*status));
-                Some(Failure::new(
-                    Signature { check: START.to_owned(), ended: exit.exit, ..exit.signature },
-                    exit.node,
-                    exit.check.summary,
-                ))
+                let signature =
+                    Signature { check: START.to_owned(), ended: exit.exit, ..exit.signature };
+                let failure = Failure::new(signature, exit.node, exit.check.summary);
+                Some(Failure { stack: exit.stack, ..failure })
             }
             ClusterError::NotFormed { reason } | ClusterError::NotReady { detail: reason, .. } => {
                 Some(Failure::new(

@@ -1,0 +1,10 @@
+//! The functions of native programs, and the stacks of their threads.
+//!
+//! The caller stops a thread and reads its registers and memory. Only x86-64 stacks are unwound.
+
+pub mod functions;
+mod stack;
+mod unwinder;
+
+pub use stack::{CRASH_SIGNALS, Frame, Stack};
+pub use unwinder::{CodeMapping, Registers, Unwinder};
