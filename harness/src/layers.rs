@@ -127,6 +127,7 @@ const INNER: [Inner; 5] = [
                 "seed",
                 "service",
                 "settings",
+                "start_script",
                 "traits",
             ],
         ],

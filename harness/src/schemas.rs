@@ -191,6 +191,8 @@ fn the_schema_of_adapter_files_is_current() {
     fields["documented"]["items"] = schema::<Entry>(&[]);
     let entry = fields["documented"]["items"]["properties"].as_object_mut().unwrap();
     entry.retain(|name, _| !["system", "scenario", "finding"].contains(&name.as_str()));
+    entry.insert("then".to_owned(), json!({ "enum": ["restart"] }));
+    fields["known"]["items"] = schema::<campaign::acceptance::known::KnownBug>(&[]);
     assert_stored("description", adapter_file);
 }
 

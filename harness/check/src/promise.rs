@@ -12,7 +12,7 @@ use serde::Deserialize;
 use workloads::checker::{Budget, Check, CheckOptions, CheckerInfo, Verdict};
 use workloads::history::{Event, Operation, operations};
 use workloads::registry::{checker, checkers};
-use workloads::workload::{Expectation, Workload};
+use workloads::workload::{Expectation, Interface, Workload};
 
 use crate::checker::Checker;
 use crate::table;
@@ -165,6 +165,9 @@ pub fn checks(
     // The commands of a test template have a check of their own.
     if !workload.expectations.is_empty() || !workload.required.is_empty() {
         checks.push(workloads::checker::check_exercised(&operations, workload.required));
+    }
+    if matches!(workload.interface, Interface::Lock | Interface::Lease) && workload.is_built_in() {
+        checks.extend(workloads::checker::check_expiry(&operations));
     }
     checks
 }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use platform::output;
 use report::exit_code::Tally;
-use report::terminal;
+use runner::run::detection;
 use runner::run::records::cut_off;
 
 /// Options of `report`.
@@ -20,9 +20,8 @@ pub fn run(ReportArgs { run: folder }: &ReportArgs) -> anyhow::Result<Tally> {
     if let Some(line) = run.truncated {
         output::note(&format!("history.jsonl: line {line} is truncated and was left out"));
     }
-    let colour = terminal::Colour::for_stream(&std::io::stdout());
     let path = folder.join("report.html").display().to_string();
-    let summary = terminal::summary_of(&judged, &path, colour);
+    let summary = detection::summary(folder, &judged, &path);
     output::result(&format!("{summary}\n"));
     Ok(judged.results.exit().into())
 }

@@ -28,7 +28,7 @@ pub struct LossReport {
     pub files: Vec<FileLoss>,
     /// Number of further files that lost something.
     pub more_files: u64,
-    /// The latest changes of names that were lost, in words.
+    /// The changes of names that were lost, in words: the latest first, or the outermost if there are too many.
     pub names: Vec<String>,
     /// Number of lost changes of names beyond those in `names`.
     pub more_names: u64,
@@ -83,6 +83,10 @@ impl LossReport {
         self.more_files = self.files.len().saturating_sub(ENTRIES_MAX) as u64;
         self.files.truncate(ENTRIES_MAX);
         self.more_names = self.names.len().saturating_sub(ENTRIES_MAX) as u64;
+        if self.more_names > 0 {
+            // A lost folder says more than the files in it.
+            self.names.sort_by_key(|words| words.matches('/').count());
+        }
         self.names.truncate(ENTRIES_MAX);
     }
 }

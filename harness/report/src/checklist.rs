@@ -22,6 +22,7 @@ pub const ENDS: &str = "ends";
 pub const EVENTS: &str = "events";
 pub const EXERCISED: &str = "exercised";
 pub const EXERCISED_UNDER_FAULT: &str = "exercised-under-fault";
+pub const EXPIRY: &str = "expiry";
 pub const FAULTS: &str = "faults";
 pub const FINAL_READS: &str = "final-reads";
 pub const LEADERS: &str = "leaders";
@@ -35,7 +36,7 @@ pub const UPGRADE: &str = "upgrade";
 
 /// The kinds of check that look at the run itself. Any other check looks at the history of a workload,
 /// and has the name of its property, such as `linearizable`.
-pub const OF_RUN: [&str; 24] = [
+pub const OF_RUN: [&str; 25] = [
     AGREEMENT,
     ASSERTIONS,
     BASELINE,
@@ -50,6 +51,7 @@ pub const OF_RUN: [&str; 24] = [
     EVENTS,
     EXERCISED,
     EXERCISED_UNDER_FAULT,
+    EXPIRY,
     FAULTS,
     FINAL_READS,
     LEADERS,

@@ -87,6 +87,27 @@ pub fn lost_files(faults: &[FaultRecord]) -> Vec<LostFile> {
     of_faults(faults).into_iter().flat_map(of_loss).collect()
 }
 
+/// The outermost paths whose creation or rename a power loss has undone, on `node` or on any node. If no name
+/// was lost, the files that lost data.
+pub fn lost_paths(faults: &[FaultRecord], node: Option<&str>) -> BTreeSet<String> {
+    let mut losses = of_faults(faults);
+    losses.retain(|loss| node.is_none_or(|node| loss.node == node));
+    let path = |words: &String| {
+        let renamed = || words.strip_prefix("the rename of ")?.rsplit(" to ").next();
+        let path = words.strip_prefix("the creation of ").or_else(renamed)?;
+        path.split(" (size ").next().map(str::to_owned)
+    };
+    let of_loss = |loss: &DiskLoss| {
+        let all = Vec::from_iter(loss.names.iter().filter_map(path));
+        let is_inside =
+            |inner: &str| all.iter().any(|outer| inner.starts_with(&format!("{outer}/")));
+        Vec::from_iter(all.iter().filter(|path| !is_inside(path)).cloned())
+    };
+    let names = BTreeSet::from_iter(losses.iter().flat_map(of_loss));
+    let files = losses.into_iter().flat_map(|loss| loss.files).map(|file| file.path);
+    if names.is_empty() { files.collect() } else { names }
+}
+
 /// Says which disk model a finding needs; none for a run without a finding or a power loss.
 pub(crate) fn needed_model(results: &Results, faults: &[FaultRecord]) -> Option<String> {
     let has_finding = matches!(results.exit(), Exit::Invalid | Exit::NotRecovered);
@@ -170,6 +191,18 @@ mod tests {
             evidence: json!({ "install": { "n1": { "disk": disk } } }),
             ..crate::fixtures::fault("power-loss", FaultOutcome::Installed)
         }
+    }
+
+    #[test]
+    fn a_lost_folder_stands_for_its_content() {
+        let names = [
+            "the creation of data/member/wal/0.wal (size 64)",
+            "the rename of data/a.tmp to data/a",
+            "the removal of data/old",
+            "the creation of data/member",
+        ];
+        assert_eq!(Vec::from_iter(lost_paths(&[losing(&names)], None)), ["data/a", "data/member"]);
+        assert!(lost_paths(&[losing(&names)], Some("n2")).is_empty());
     }
 
     #[test]

@@ -83,6 +83,10 @@ pub const REMARKS: &str = "remarks";
 pub const UNTESTED_PARTS: &str = "untested_parts";
 /// The entry of [`ADAPTER_FILE`] with the limits of all runs of the system.
 pub const LIMITS: &str = "limits";
+/// The key of the adapter file's `[[known]]` bugs that the tested version has.
+pub const KNOWN_BUGS: &str = "known_bugs";
+/// The key of the sentences that say which requests the client sends for the workloads of the run.
+pub const REQUESTS: &str = "requests";
 
 /// Whether an option has no effect on this system, in a run that was recorded without [`ADAPTER_FILE`].
 pub(crate) fn ignores_option(system: &str, option: &str) -> bool {

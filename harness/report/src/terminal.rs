@@ -62,32 +62,18 @@ pub fn summary(
     report: &str,
     colour: Colour,
 ) -> String {
-    summary_with_faults(run, facts, results, &[], report, colour)
+    let recording = Recording { run, facts, events: &[], faults: &[] };
+    examples_text(&results.checks, colour) + &render(recording, results, None, None, report, colour)
 }
 
-/// Like [`summary`], and says which disk model a finding needs if the run had power losses.
-pub(crate) fn summary_with_faults(
-    run: &RunInfo,
-    facts: &RunFacts,
-    results: &Results,
-    faults: &[FaultRecord],
-    report: &str,
-    colour: Colour,
-) -> String {
-    render(Recording { run, facts, events: &[], faults }, results, None, None, report, colour)
-}
-
-/// The whole summary, with availability and failover. `report` is the path of the report.
-pub fn summary_of(judged: &Judged<'_>, report: &str, colour: Colour) -> String {
-    let recording = Recording { facts: &judged.results.facts, ..judged.recording };
-    render(
-        recording,
-        &judged.results,
-        Some(&judged.measurement.metrics),
-        judged.warning.as_deref(),
-        report,
-        colour,
-    )
+/// The whole summary, with availability and failover. It begins with the counterexamples of `examples`, or
+/// else of the run's checks. `report` is the path of the report.
+pub fn summary_of(judged: &Judged<'_>, examples: &[Check], report: &str, colour: Colour) -> String {
+    let Judged { results, measurement, warning, .. } = judged;
+    let recording = Recording { facts: &results.facts, ..judged.recording };
+    let metrics = Some(&measurement.metrics);
+    examples_text(if examples.is_empty() { &results.checks } else { examples }, colour)
+        + &render(recording, results, metrics, warning.as_deref(), report, colour)
 }
 
 /// The whole summary, built from the files of a run. `metrics` is `None` for a run of an earlier release.
@@ -100,7 +86,22 @@ pub fn summary_with_metrics(
 ) -> String {
     let recording = Recording { run, facts: &results.facts, events: &[], faults };
     let warning = Path::new(report).parent().and_then(|run| Assertions::read(run).warning());
-    render(recording, results, metrics, warning.as_deref(), report, Colour::Never)
+    examples_text(&results.checks, Colour::Never)
+        + &render(recording, results, metrics, warning.as_deref(), report, Colour::Never)
+}
+
+/// An empty line, and then the counterexamples of these checks, each followed by an empty line.
+fn examples_text(checks: &[Check], colour: Colour) -> String {
+    let mut blocks = Vec::new();
+    for check in checks.iter().map(shown::check) {
+        match check.counterexamples.first() {
+            Some(example) => blocks.push(counterexample_lines(&check, example, colour)),
+            None => {
+                blocks.extend(shown::anomalies(&check).map(|it| anomaly_lines(&check, it, colour)))
+            }
+        }
+    }
+    blocks.iter().fold("\n".to_owned(), |text, lines| text + &lines.join("\n") + "\n\n")
 }
 
 fn render(
@@ -111,19 +112,7 @@ fn render(
     report: &str,
     colour: Colour,
 ) -> String {
-    let mut lines = vec![String::new()];
-    for check in &results.checks {
-        let check = &shown::check(check);
-        if let Some(counterexample) = check.counterexamples.first() {
-            lines.extend(counterexample_lines(check, counterexample, colour));
-            lines.push(String::new());
-        } else {
-            for anomaly in shown::anomalies(check) {
-                lines.extend(anomaly_lines(check, anomaly, colour));
-                lines.push(String::new());
-            }
-        }
-    }
+    let mut lines = Vec::new();
     let mut line = |name: &str, text: String| lines.push(format!("{name:<11} {text}"));
     line("verdict", verdict_text(results, colour));
     for failure in &facts.harness_failures {
@@ -310,7 +299,7 @@ mod tests {
             Recording::new(&run, facts, &events, &faults),
             checks,
         );
-        expect.assert_eq(&summary_of(&judged, "results/latest/report.html", Colour::Never));
+        expect.assert_eq(&summary_of(&judged, &[], "results/latest/report.html", Colour::Never));
     }
 
     #[test]

@@ -44,6 +44,7 @@ pub mod service;
 mod settings;
 pub mod setup;
 #[cfg(feature = "store")]
+pub mod start_script;
 mod store;
 mod traits;
 mod watching;

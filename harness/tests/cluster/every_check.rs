@@ -70,11 +70,13 @@ fn table() -> Vec<Row> {
     let row = |check, broken, no_evidence, healthy| Row { check, broken, no_evidence, healthy };
     let store = Store("--final-reads each-leader");
     let upgraded = Elsewhere("upgrades::every_node_changes_its_program");
+    let leases = Elsewhere("leases::a_run_outlasts_a_lease_or_is_unknown");
     let hang = Elsewhere("exit_codes::a_node_that_spins_is_a_finding");
     vec![
         row("linearizable", Some(BROKEN), REFUSES, HEALTHY),
         row("durability", Some(BROKEN), REFUSES, HEALTHY),
         row("exercised", None, REFUSES, HEALTHY),
+        row("expiry", None, leases, leases),
         row("final-reads", None, REFUSES, HEALTHY),
         row("complete", None, Nodes("crashes", "--nodes 1 --rate 30 --stop-at-crash"), HEALTHY),
         row("faults", None, REFUSES, HEALTHY),

@@ -44,6 +44,7 @@ mod held;
 mod images;
 mod interrupted;
 mod killed_campaigns;
+mod leases;
 mod liar;
 mod lies;
 mod living_with_findings;
@@ -113,6 +114,7 @@ fn tests() -> Vec<test_runner::Test> {
         durability::tests(),
         ended::tests(),
         held::tests(),
+        leases::tests(),
         answers::tests(),
         assertions::tests(),
         bad_input::tests(),

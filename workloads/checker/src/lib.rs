@@ -55,6 +55,7 @@ mod watch;
 pub use anomaly_filter::{AnomalyFilter, check_filtered};
 pub use anomaly_kinds::anomaly_kinds;
 pub use exercised::{check_exercised, commonest_error};
+pub use lock::check_expiry;
 pub use lookalike::explain_lookalikes;
 pub use session::Guarantee;
 pub use table::{

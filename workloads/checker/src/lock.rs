@@ -20,10 +20,10 @@ use history::plural::format_count;
 use history::{Operation, Outcome, Value};
 use rustc_hash::FxHashMap;
 
-use super::findings::{Findings, Spending, VerdictBasis, format_truncated, measurement};
+use super::findings::{Findings, Spending, VerdictBasis, format_truncated, measurement, text};
 use super::order::{Moment, by_key, has_times, moments, needs_times};
 use crate::model::UnsuitableOperation;
-use crate::{Budget, Check, CheckOptions};
+use crate::{Budget, Check, CheckOptions, Verdict};
 
 /// The effect of an operation on a lock.
 #[derive(Clone, Copy)]
@@ -59,6 +59,49 @@ pub(super) fn check_fencing(
     budget: &dyn Budget,
 ) -> Result<Check, UnsuitableOperation> {
     judge(operations, budget, Question::Fencing)
+}
+
+/// Checks that a history has tested the end of a lease: a holder has acted on its lock after another process
+/// had got it. `None` if no lock had a lease.
+pub fn check_expiry(operations: &[Operation]) -> Option<Check> {
+    let lease = |operation: &Operation| match action(operation) {
+        Ok(Action::Acquire { lease, .. }) => lease,
+        _ => None,
+    };
+    let shortest = operations.iter().filter_map(lease).min()?;
+    let mut outlived = 0;
+    for (_, members) in by_key(operations) {
+        // Whether each process that has not released the lock has a successor.
+        let mut holders: FxHashMap<u64, bool> = FxHashMap::default();
+        for moment in moments(operations, &members) {
+            let (Moment::Invoked(position) | Moment::Completed(position)) = moment;
+            let operation = &operations[position];
+            if matches!(moment, Moment::Completed(_)) {
+                if lease(operation).is_some() {
+                    holders.values_mut().for_each(|has_successor| *has_successor = true);
+                    holders.insert(operation.process, false);
+                }
+                continue;
+            }
+            let is_late = holders.get(&operation.process) == Some(&true);
+            let is_new_attempt = operation.f == "acquire" && operation.invoked == Value::Null;
+            outlived += u64::from(is_late && !is_new_attempt && operation.outcome != Outcome::Info);
+            if is_late || is_new_attempt || operation.f == "release" {
+                holders.remove(&operation.process);
+            }
+        }
+    }
+    if outlived > 0 {
+        let summary = format!("{} acted after the lease ran out", format_count(outlived, "holder"));
+        return Some(Check::new("expiry", Verdict::Valid, summary));
+    }
+    let lease = duration(shortest);
+    let reason = format!(
+        "no client got a lock from a holder that had paused; leases last {lease}, and the test \
+         needs two clients and up to four times as long"
+    );
+    let check = Check::new("expiry", Verdict::Unknown, "no lease ran out".to_owned());
+    Some(Check { reason: Some(reason), ..check })
 }
 
 /// The property to check.
@@ -237,24 +280,50 @@ impl Lock<'_, '_> {
                 && operations[it].invoke_index > first.invoke_index
                 && operations[it].outcome != Outcome::Fail
         });
+        let second = &operations[position];
+        // A former holder's release that succeeded meanwhile may have freed the lock.
+        let is_ok =
+            |it: &usize, f: &str| operations[*it].f == f && operations[*it].outcome == Outcome::Ok;
+        let foreign = members.iter().copied().rfind(|it| {
+            let other = &operations[*it];
+            is_ok(it, "release")
+                && other.process != first.process
+                && Some(other.invoke_index) > first.complete_index
+                && Some(other.invoke_index) < second.complete_index
+        });
+        let former = foreign.and_then(|release| {
+            let is_own = |it: &usize| operations[*it].process == operations[release].process;
+            let grant = members
+                .iter()
+                .copied()
+                .rfind(|it| *it < release && is_own(it) && is_ok(it, "acquire"));
+            grant.filter(|grant| *grant < holder.acquire).map(|grant| [grant, release])
+        });
         let mut involved = vec![holder.acquire, position];
-        involved.extend(release);
-        self.findings.add("two-holders", self.key, &involved, || {
+        // The end of a lease says more than a release long after it.
+        let release = release.filter(|_| holder.until.is_none() && former.is_none());
+        involved.extend(release.into_iter().chain(former.into_iter().flatten()));
+        self.findings.add_told("two-holders", self.key, &involved, &[1], text, || {
             let held = first.complete_index.unwrap_or(first.invoke_index);
             let end = match (release, holder.until) {
                 (_, Some(until)) => {
                     format!("and its lease lasted until {}", moments::text(until, 3))
                 }
                 (Some(_), None) => "and did not ask to release it before C".to_owned(),
-                (None, None) => "and never asked to release it".to_owned(),
+                (None, None) => "and had not asked to release it".to_owned(),
             };
-            let [a, b] = [first, &operations[position]].map(|it| it.complete_time.unwrap_or(0));
+            let [a, b] = [first, second].map(|it| it.complete_time.unwrap_or(0));
             let later =
                 if b > a { format!(" {} after A,", duration(b - a)) } else { String::new() };
-            vec![
+            let mut steps = vec![
                 format!("A got the lock (event {held}) {end}."),
                 format!("B got it too,{later} while A surely held it."),
-            ]
+            ];
+            steps.extend(former.map(|_| {
+                "A possible cause: between them, the release D of the former holder C succeeded."
+                    .to_owned()
+            }));
+            steps
         });
     }
 
@@ -319,7 +388,6 @@ impl Lock<'_, '_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Verdict;
     use crate::script::{anomaly_kinds, assert_proves_nothing, check_script, explanations};
 
     #[track_caller]
@@ -384,6 +452,33 @@ mod tests {
               B got it too, 2 ms after A, while A surely held it.
         "#]]
         .assert_eq(&explanations(&check));
+    }
+
+    #[test]
+    fn the_release_of_a_former_holder_is_shown() {
+        let text =
+            r#"0 acquire -> {"lease-ms":1} ; 1 acquire -> {"lease-ms":9} ; 0 release ; 2 acquire"#;
+        let anomaly = check_script(check_exclusion, text).anomalies.remove(0);
+        assert_eq!(Vec::from_iter(anomaly.operations.iter().map(|it| it.process)), [1, 2, 0, 0]);
+        assert!(anomaly.explanation[2].contains("the release D"), "{:?}", anomaly.explanation);
+    }
+
+    #[test]
+    fn a_lease_has_run_out_if_its_holder_acts_after_a_successor() {
+        let verdict = |text: &str| {
+            let text = text.replace("acquire", r#"acquire -> {"lease-ms":1}"#);
+            check_expiry(&crate::script::parse_script(&text)).unwrap().verdict
+        };
+        assert_eq!(verdict("0 acquire ; 1 acquire ; 0 release !"), Verdict::Valid);
+        for untested in [
+            "0 acquire ; 0 release ; 1 acquire ; 0 use 1",
+            "0 acquire ; 1 acquire ; 1 release ; 0 acquire",
+            "0 acquire ; 1 acquire ; 0 release ?",
+            "0 @a acquire ; 1 @b acquire ; 0 @a release",
+        ] {
+            assert_eq!(verdict(untested), Verdict::Unknown, "{untested}");
+        }
+        assert!(check_expiry(&crate::script::parse_script("0 acquire -> 1")).is_none());
     }
 
     #[test]

@@ -1,31 +1,55 @@
-//! Clients that acquire a lock, use it, and release it, or forget that they did.
+//! Clients that acquire a lock, use it, and release it. Some holders pause for longer than the lease that
+//! the system has reported, and then go on as if nothing had happened:
+//!
+//! ```text
+//! holder     acquire ···· asleep ····················· use, release
+//! successor                       acquire, use, use, use, use, use, release
+//! others             acquire?     acquire?                       acquire? × 3
+//! stage              Asleep       Due         Awake              Over
+//! ```
+//!
+//! A key that stays locked for long is *parked*: its group moves to a new key, and asks for the parked
+//! key only now and then. So a lease of a minute keeps no client from working.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::VecDeque;
+use std::time::Duration;
 
 use history::{Event, EventKind, Value};
+use rand::seq::IteratorRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::key_groups::KeyGroups;
 use super::{Generator, GeneratorOptions, Invocation};
 
-/// Lease of a lock in ms.
+/// The lease that the built-in clients ask for, in ms. It also times the pauses on locks without a lease.
 pub const LEASE_MS: u64 = 1_000;
 
-/// A pause that exceeds the lease, in ms.
-const PAUSE_MS: u64 = LEASE_MS + 100;
-/// Times for which a client holds on to a lock with renewals, in ms: a little longer than its lease,
-/// or through a whole fault. A run has one of them.
-const HOLDS_MS: [u64; 2] = [LEASE_MS + 500, 8_000];
-/// Renewals in a row that may fail before a client that holds on gives its lock up.
+/// The shortest and the longest pause, in lifetimes of the lease. Many servers let a lease live much longer
+/// than they report.
+const PAUSE_MIN: f64 = 1.1;
+const PAUSE_MAX: f64 = 4.0;
+/// A holder that renews its lease keeps it for this many lifetimes, and in half of the runs for at least
+/// `KEEP_THROUGH_FAULT`.
+const KEEP: f64 = 1.5;
+const KEEP_THROUGH_FAULT: Duration = Duration::from_secs(8);
+/// Renewals in a row that may fail before a client gives its lock up.
 const FAILURES_MAX: u32 = 5;
+/// Attempts to get the lock of a paused holder, both before it wakes and after its release.
+const ATTEMPTS: u32 = 3;
+/// A group leaves its key after this many attempts in a row have failed. Nobody may be left to release it.
+const REFUSALS_MAX: u32 = 10;
+/// Maximum number of parked keys that a group still asks for.
+const PARKED_MAX: usize = 4;
 /// Clients that share a lock.
 const CLIENTS_PER_KEY: usize = 5;
-/// Percentage of acquisitions after which the client pauses, or holds on, for longer than its
-/// lease.
-const PAUSE_PERCENT: u32 = 10;
-/// Percentage of operations without a lock that use an old token.
-const LATE_USE_PERCENT: u32 = 25;
-/// Percentage of operations with a lock that release it.
-const RELEASE_PERCENT: u32 = 50;
+/// The share of the acquisitions after which the client pauses, and likewise keeps its lease alive.
+const LONG_HOLD_SHARE: f64 = 0.1;
+/// The share of the operations without a lock that use an old token.
+const LATE_USE_SHARE: f64 = 0.25;
 /// Random stream for the mix of operations.
 const MIX_STREAM: u64 = 1;
 
@@ -46,21 +70,47 @@ struct Client {
     holds: Option<Grant>,
     /// The last lock that it released or lost.
     held: Option<Grant>,
-    /// Whether it keeps the lock for longer than a lease without renewals would last.
-    holds_on: bool,
-    /// Times at which it got its lock, and at which its last operation ended, in ns.
-    since: u64,
-    now: u64,
+    /// The time until which it renews its lease instead of releasing it.
+    keeps_until: Duration,
     /// Renewals that have failed since the last one that succeeded.
     failures: u32,
 }
 
-impl Client {
-    /// Whether it has a lock that it does not want to release yet.
-    fn keeps_lock(&self, hold_ms: u64) -> bool {
-        let held = self.now.saturating_sub(self.since);
-        self.holds.is_some() && self.holds_on && held < hold_ms * 1_000_000
-    }
+#[derive(Debug, Default)]
+struct Group {
+    size: usize,
+    /// Keys that were locked when the group last heard of them, the oldest first.
+    parked: VecDeque<Value>,
+    /// Attempts on the current key that have failed in a row.
+    refusals: u32,
+}
+
+#[derive(Debug)]
+struct Pause {
+    holder: usize,
+    key: Value,
+    until: Duration,
+    /// How much longer the holder sleeps if its lock is not free yet, and (below) the time from which it does not.
+    extension: Duration,
+    latest: Duration,
+    stage: Stage,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    Asleep,
+    /// The time is up, and the other clients try to take the lock.
+    Due {
+        attempts: u32,
+    },
+    /// The holder goes on.
+    Awake {
+        has_successor: bool,
+    },
+    /// The holder has sent its release. If that has freed the successor's lock, another client gets it now.
+    Over {
+        attempts: u32,
+    },
 }
 
 /// Acquires, uses and releases locks.
@@ -68,8 +118,17 @@ impl Client {
 pub struct LockGenerator {
     keys: KeyGroups,
     protection: Protection,
-    hold_ms: u64,
+    /// False if the run leaves out `use`.
+    may_protect: bool,
+    keep_min: Duration,
     clients: Vec<Client>,
+    groups: Vec<Group>,
+    pauses: Vec<Pause>,
+    /// The end of the latest operation.
+    now: Duration,
+    /// Whether the system reports leases, and (below) whether a holder has acted after its successor got the lock.
+    has_leases: bool,
+    has_outlived_lease: bool,
     rng: ChaCha8Rng,
 }
 
@@ -77,34 +136,36 @@ impl LockGenerator {
     /// A generator.
     pub fn new(options: &GeneratorOptions, protection: Protection) -> Self {
         let mut rng = ChaCha8Rng::seed_from_u64(options.seed);
-        let hold_ms = HOLDS_MS[rng.clone().random_range(0..HOLDS_MS.len())];
+        let keep_min = KEEP_THROUGH_FAULT * rng.clone().random_range(0..2);
         rng.set_stream(MIX_STREAM);
+        let keys = KeyGroups::new(options, CLIENTS_PER_KEY);
+        let mut groups = Vec::from_iter((0..keys.len()).map(|_| Group::default()));
+        (0..options.concurrency).for_each(|worker| groups[keys.group(worker)].size += 1);
         Self {
-            keys: KeyGroups::new(options, CLIENTS_PER_KEY),
+            keys,
             protection,
-            hold_ms,
+            may_protect: true,
+            keep_min,
             clients: (0..options.concurrency).map(|_| Client::default()).collect(),
+            groups,
+            pauses: Vec::new(),
+            now: Duration::ZERO,
+            has_leases: false,
+            has_outlived_lease: false,
             rng,
         }
     }
 
     fn acquire(&mut self, worker: usize) -> Invocation {
         let group = self.keys.group(worker);
-        // A lease that ends early shows only if other clients still ask for its key.
-        let mut clients = self.clients.iter().enumerate();
-        if !clients
-            .any(|(other, it)| self.keys.group(other) == group && it.keeps_lock(self.hold_ms))
-        {
-            self.keys.use_key(group);
-        }
-        let key = Some(Value::from(self.keys.key(group)));
-        let pauses = self.rng.random_range(0..100) < PAUSE_PERCENT;
-        self.clients[worker].holds_on = pauses && self.protection == Protection::Renewal;
-        let value = match self.protection {
-            Protection::Token if pauses => one_entry("pause-ms", Value::from(PAUSE_MS)),
-            Protection::Token | Protection::Renewal => Value::Null,
-        };
-        Invocation { f: "acquire", key, value }
+        self.keys.use_key(group);
+        let is_contested =
+            |pause: &&Pause| pause.stage != Stage::Asleep && self.keys.group(pause.holder) == group;
+        let contested = self.pauses.iter().find(is_contested).map(|pause| &pause.key);
+        let parked = self.groups[group].parked.iter().choose(&mut self.rng);
+        let key = contested.or(parked.filter(|_| self.rng.random())).cloned();
+        let key = key.unwrap_or_else(|| Value::from(self.keys.key(group)));
+        Invocation { f: "acquire", key: Some(key), value: Value::Null }
     }
 
     /// The operation with which a client proves or keeps its hold on a lock.
@@ -114,194 +175,212 @@ impl LockGenerator {
             Protection::Token => Invocation { f: "use", key, value: given },
             Protection::Renewal => {
                 let lease = given.get("lease").cloned().unwrap_or_default();
-                Invocation { f: "acquire", key, value: one_entry("lease", lease) }
+                let value = Value::Map([(Value::from("lease"), lease)].into());
+                Invocation { f: "acquire", key, value }
             }
         }
     }
+
+    /// Whether the worker has a lock that it must not release yet.
+    fn keeps_lock(&self, worker: usize) -> bool {
+        let client = &self.clients[worker];
+        let Some((key, _)) = &client.holds else { return false };
+        let is_successor = |pause: &Pause| {
+            pause.key == *key && pause.holder != worker && pause.stage != Stage::Asleep
+        };
+        self.now < client.keeps_until || self.pauses.iter().any(is_successor)
+    }
+
+    fn park(&mut self, worker: usize, key: &Value) {
+        self.keys.retire(key);
+        let group = &mut self.groups[self.keys.group(worker)];
+        group.refusals = 0;
+        if !group.parked.contains(key) {
+            group.parked.push_back(key.clone());
+            group.parked.drain(..group.parked.len().saturating_sub(PARKED_MAX));
+        }
+    }
+
+    /// Lets a worker that has just got a lock pause, keep it alive, or go on at once.
+    fn begin_hold(&mut self, worker: usize, (key, given): Grant) {
+        let reported = given.get("lease-ms").and_then(Value::as_u64);
+        let lifetime =
+            Duration::from_millis(reported.unwrap_or(LEASE_MS).clamp(1, u32::MAX.into()));
+        self.has_leases |= reported.is_some();
+        let group = self.keys.group(worker);
+        let is_of_group = |other: &usize| self.keys.group(*other) == group;
+        let paused = self.pauses.iter().map(|pause| pause.holder).filter(is_of_group).count();
+        let has_keeper = (0..self.clients.len()).filter(is_of_group).any(|it| self.keeps_lock(it));
+        let renews = self.protection == Protection::Renewal;
+        let size = self.groups[group].size;
+        // Most clients of a group must stay awake to take the lock.
+        let may_pause = size > 1 && (paused == 0 || !renews && (paused + 1) * 2 < size);
+        let is_needed = !self.has_outlived_lease && self.pauses.is_empty();
+        let is_free = self.pauses.iter().all(|pause| pause.key != key);
+        self.groups[group].parked.retain(|parked| *parked != key || !is_free);
+        self.groups[group].refusals = 0;
+        let holds = Some((key.clone(), given));
+        self.clients[worker] = Client { holds, ..Client::default() };
+        if is_free && may_pause && (is_needed || self.rng.random_bool(LONG_HOLD_SHARE)) {
+            let lifetimes = match is_needed || reported.is_none() {
+                true => PAUSE_MIN,
+                false => self.rng.random_range(PAUSE_MIN..PAUSE_MAX),
+            };
+            self.park(worker, &key);
+            self.pauses.push(Pause {
+                holder: worker,
+                key,
+                until: self.now + lifetime.mul_f64(lifetimes),
+                extension: lifetime / 2,
+                latest: self.now + lifetime.mul_f64(PAUSE_MAX) * u32::from(reported.is_some()),
+                stage: Stage::Asleep,
+            });
+        } else if is_free && renews && !has_keeper && self.rng.random_bool(LONG_HOLD_SHARE) {
+            self.clients[worker].keeps_until = self.now + lifetime.mul_f64(KEEP).max(self.keep_min);
+            self.park(worker, &key);
+        }
+    }
+
+    /// Counts an `acquire` of a client without a lock.
+    fn count_attempt(&mut self, worker: usize, key: &Value) {
+        for pause in self.pauses.iter_mut().filter(|pause| pause.key == *key) {
+            if let Stage::Due { attempts } | Stage::Over { attempts } = &mut pause.stage {
+                *attempts += 1;
+            }
+        }
+        let group = self.keys.group(worker);
+        if key.as_u64() == Some(self.keys.key(group)) {
+            self.groups[group].refusals += 1;
+            if self.groups[group].refusals >= REFUSALS_MAX {
+                self.groups[group].refusals = 0;
+                self.keys.retire(key);
+            }
+        }
+    }
+
+    /// Notes an operation of a worker on the lock that it holds.
+    fn continue_hold(&mut self, worker: usize, key: &Value, completion: &Event) {
+        let is_answered = completion.kind != EventKind::Info;
+        let is_release = completion.f == "release";
+        let keeps_lock = self.keeps_lock(worker);
+        let client = &mut self.clients[worker];
+        client.failures = if completion.kind == EventKind::Ok { 0 } else { client.failures + 1 };
+        let is_late =
+            |it: &&mut Pause| it.holder == worker && !matches!(it.stage, Stage::Over { .. });
+        let late = self.pauses.iter_mut().find(is_late);
+        let may_fail = if keeps_lock || late.is_some() { FAILURES_MAX } else { 0 };
+        // After an unknown outcome the client is another process, whose release would not end the old one's hold.
+        let goes_on = is_answered && !is_release && client.failures <= may_fail;
+        if let Some(pause) = late {
+            self.has_outlived_lease |=
+                is_answered && pause.stage == Stage::Awake { has_successor: true };
+            if !goes_on {
+                pause.stage = Stage::Over { attempts: 0 };
+            }
+        }
+        if !goes_on {
+            *client = Client { held: client.holds.take(), ..Client::default() };
+            if is_release && completion.kind == EventKind::Ok {
+                self.groups[self.keys.group(worker)].parked.retain(|parked| parked != key);
+            } else {
+                self.park(worker, key);
+            }
+        }
+    }
+
+    fn advance_pauses(&mut self) {
+        for pause in &mut self.pauses {
+            let holds_it = |(worker, client): (usize, &Client)| {
+                worker != pause.holder && client.holds.as_ref().is_some_and(|it| it.0 == pause.key)
+            };
+            pause.stage = match pause.stage {
+                Stage::Asleep if self.now >= pause.until => Stage::Due { attempts: 0 },
+                Stage::Due { .. } if self.clients.iter().enumerate().any(holds_it) => {
+                    Stage::Awake { has_successor: true }
+                }
+                Stage::Due { attempts: ATTEMPTS.. } => {
+                    if self.has_outlived_lease || self.now >= pause.latest {
+                        Stage::Awake { has_successor: false }
+                    } else {
+                        pause.until = self.now + pause.extension;
+                        Stage::Asleep
+                    }
+                }
+                stage => stage,
+            };
+        }
+        self.pauses.retain(|pause| !matches!(pause.stage, Stage::Over { attempts: ATTEMPTS.. }));
+    }
 }
 
-fn one_entry(name: &str, value: Value) -> Value {
-    Value::Map([(Value::from(name), value)].into())
+fn release((key, given): Grant) -> Invocation {
+    Invocation { f: "release", key: Some(key), value: given }
 }
 
 impl Generator for LockGenerator {
     fn next(&mut self, worker: usize) -> Invocation {
-        let draw = self.rng.random_range(0..100);
-        let client = &self.clients[worker];
-        match (&client.holds, &client.held) {
-            (Some((key, given)), _)
-                if draw < RELEASE_PERCENT && !client.keeps_lock(self.hold_ms) =>
+        let Client { holds, held, .. } = &self.clients[worker];
+        match (holds.clone(), held.clone()) {
+            (Some(grant), _)
+                if self.may_protect && (self.keeps_lock(worker) || self.rng.random()) =>
             {
-                Invocation { f: "release", key: Some(key.clone()), value: given.clone() }
+                self.protect(grant)
             }
-            (Some(grant), _) => self.protect(grant.clone()),
+            (Some(grant), _) => release(grant),
             (None, Some(grant))
-                if draw < LATE_USE_PERCENT && self.protection == Protection::Token =>
+                if self.protection == Protection::Token
+                    && self.may_protect
+                    && self.rng.random_bool(LATE_USE_SHARE) =>
             {
-                self.protect(grant.clone())
+                self.protect(grant)
             }
             (None, _) => self.acquire(worker),
         }
     }
 
+    fn is_ready(&self, worker: usize) -> bool {
+        let sleeps = |pause: &Pause| {
+            pause.holder == worker && matches!(pause.stage, Stage::Asleep | Stage::Due { .. })
+        };
+        !self.pauses.iter().any(sleeps) && (self.may_protect || !self.keeps_lock(worker))
+    }
+
+    fn unfinished_until(&self) -> Option<Duration> {
+        let due = |pause: &Pause| match pause.stage {
+            Stage::Asleep => (!self.has_outlived_lease).then_some(pause.until),
+            _ => Some(self.now),
+        };
+        let needs_pause = !self.has_outlived_lease && self.groups.iter().any(|it| it.size > 1);
+        let next = self.pauses.iter().filter_map(due).min();
+        next.or(needs_pause.then_some(self.now)).filter(|_| self.has_leases)
+    }
+
+    fn switch(&mut self, name: &str, is_on: bool) {
+        if name == "use" && self.protection == Protection::Token {
+            self.may_protect = is_on;
+        }
+    }
+
     fn observe(&mut self, worker: usize, completion: &Event) {
-        let client = &mut self.clients[worker];
-        client.now = completion.time;
+        self.now = self.now.max(Duration::from_nanos(completion.time));
+        let key = completion.key.clone().unwrap_or_default();
         match (completion.f.as_str(), completion.kind) {
-            ("acquire", EventKind::Ok) => {
-                let key = completion.key.clone().unwrap_or_default();
-                client.failures = 0;
-                // The result of a renewal has no token.
-                if client.holds.is_none() {
-                    client.holds = Some((key, completion.value.clone()));
-                    client.since = completion.time;
+            _ if self.clients[worker].holds.is_some() => {
+                self.continue_hold(worker, &key, completion);
+            }
+            ("acquire", kind) => {
+                self.count_attempt(worker, &key);
+                if kind == EventKind::Ok {
+                    self.begin_hold(worker, (key, completion.value.clone()));
                 }
             }
-            ("acquire", EventKind::Fail)
-                if client.keeps_lock(self.hold_ms) && client.failures < FAILURES_MAX =>
-            {
-                client.failures += 1;
-            }
-            ("use", EventKind::Ok) => {}
-            _ => client.held = client.holds.take().or(client.held.take()),
+            _ => {}
         }
+        self.advance_pauses();
     }
 
-    /// All clients release their locks, and one more acquires each lock, which must be free at the
-    /// end.
+    /// All clients release their locks, and the others try once more to get one.
     fn final_operations(&mut self, worker: usize) -> Vec<Invocation> {
-        match &self.clients[worker].holds {
-            Some((key, given)) => {
-                vec![Invocation { f: "release", key: Some(key.clone()), value: given.clone() }]
-            }
-            None => vec![self.acquire(worker)],
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use history::Process;
-
-    fn completion(invocation: &Invocation, kind: EventKind, value: Value) -> Event {
-        completion_at(0, invocation, kind, value)
-    }
-
-    fn completion_at(time: u64, invocation: &Invocation, kind: EventKind, value: Value) -> Event {
-        Event {
-            index: 0,
-            time,
-            scheduled: None,
-            process: Process::Client(0),
-            kind,
-            f: invocation.f.into(),
-            key: invocation.key.clone(),
-            value,
-            error: None,
-            node: None,
-        }
-    }
-
-    /// The functions that one client calls if every operation succeeds.
-    fn functions(protection: Protection) -> Vec<(&'static str, bool)> {
-        let options = GeneratorOptions { concurrency: 1, keys: 1, seed: 3 };
-        let mut generator = LockGenerator::new(&options, protection);
-        let given: Value = r#"{"token":7,"lease-ms":1000,"lease":5}"#.parse().unwrap();
-        (0..200)
-            .map(|_| {
-                let invocation = generator.next(0);
-                let renews = invocation.f == "acquire" && invocation.value.get("lease").is_some();
-                generator.observe(0, &completion(&invocation, EventKind::Ok, given.clone()));
-                (invocation.f, renews)
-            })
-            .collect()
-    }
-
-    #[test]
-    fn tokens_are_used_while_the_lock_is_held_and_after_it_was_given_back() {
-        let functions = functions(Protection::Token);
-        let follows = |first: &str, second: &str| {
-            functions.windows(2).filter(|pair| pair[0].0 == first && pair[1].0 == second).count()
-        };
-        assert!(follows("acquire", "use") > 5, "{functions:?}");
-        assert!(follows("use", "release") > 5, "{functions:?}");
-        assert!(follows("release", "use") > 2, "{functions:?}");
-        assert_eq!(follows("acquire", "acquire"), 0, "{functions:?}");
-    }
-
-    #[test]
-    fn a_lease_is_renewed_by_its_holder_only() {
-        let functions = functions(Protection::Renewal);
-        assert!(functions.iter().all(|(f, _)| *f != "use"));
-        for pair in functions.windows(2) {
-            match (pair[0], pair[1]) {
-                (("release", _), (f, renews)) => assert!(f == "acquire" && !renews),
-                ((_, _), (f, renews)) => assert!(f == "release" || renews),
-            }
-        }
-    }
-
-    #[test]
-    fn a_lock_that_may_be_lost_is_not_held() {
-        let options = GeneratorOptions { concurrency: 1, keys: 1, seed: 3 };
-        let mut generator = LockGenerator::new(&options, Protection::Renewal);
-        let acquire = generator.next(0);
-        let given: Value = r#"{"lease":5}"#.parse().unwrap();
-        generator.observe(0, &completion(&acquire, EventKind::Ok, given.clone()));
-        let renew = Invocation { value: given.clone(), ..acquire };
-        generator.observe(0, &completion(&renew, EventKind::Fail, given));
-        let next = generator.next(0);
-        assert_eq!((next.f, next.value), ("acquire", Value::Null));
-    }
-
-    /// The times in ms for which one client holds its leases in a minute.
-    fn held_ms(seed: u64) -> Vec<u64> {
-        let options = GeneratorOptions { concurrency: 1, keys: 1, seed };
-        let mut generator = LockGenerator::new(&options, Protection::Renewal);
-        let given: Value = r#"{"lease":5}"#.parse().unwrap();
-        let mut held_ms = Vec::new();
-        let mut since = 0;
-        for time_ms in (0..60_000).step_by(50) {
-            let invocation = generator.next(0);
-            match (invocation.f, invocation.value == Value::Null) {
-                ("release", _) => held_ms.push(time_ms - since),
-                (_, true) => since = time_ms,
-                (_, false) => {}
-            }
-            let time = time_ms * 1_000_000;
-            let completion = completion_at(time, &invocation, EventKind::Ok, given.clone());
-            generator.observe(0, &completion);
-        }
-        held_ms
-    }
-
-    #[test]
-    fn some_leases_are_held_for_longer_than_they_live_without_renewals() {
-        let runs: Vec<Vec<u64>> = (0..10).map(held_ms).collect();
-        for held_ms in &runs {
-            let long = held_ms.iter().filter(|&&held| held > LEASE_MS).count();
-            assert!(long > 3 && long < held_ms.len() / 2, "{held_ms:?}");
-        }
-        let through_faults = runs.iter().filter(|run| run.iter().any(|&it| it >= HOLDS_MS[1]));
-        assert!((1..runs.len()).contains(&through_faults.count()));
-    }
-
-    #[test]
-    fn a_client_that_holds_on_repeats_failed_renewals_but_none_in_doubt() {
-        let renewals = |kind| {
-            let options = GeneratorOptions { concurrency: 1, keys: 1, seed: 3 };
-            let mut generator = LockGenerator::new(&options, Protection::Renewal);
-            let (acquire, given) = (generator.next(0), r#"{"lease":5}"#.parse().unwrap());
-            generator.clients[0].holds_on = true;
-            generator.observe(0, &completion(&acquire, EventKind::Ok, given));
-            let renews = |_: &u32| {
-                let next = generator.next(0);
-                generator.observe(0, &completion(&next, kind, Value::Null));
-                next.value != Value::Null
-            };
-            (0..100).take_while(renews).count() as u32
-        };
-        assert_eq!([EventKind::Fail, EventKind::Info].map(renewals), [1 + FAILURES_MAX, 1]);
+        vec![self.clients[worker].holds.clone().map_or_else(|| self.acquire(worker), release)]
     }
 }

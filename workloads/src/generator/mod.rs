@@ -19,6 +19,8 @@ pub mod unique_ids;
 pub mod watch;
 pub mod weighted;
 
+use std::time::Duration;
+
 use history::effect::Effects;
 use history::{Event, Value};
 
@@ -72,6 +74,12 @@ pub trait Generator: Send {
     /// Whether it has an operation for `worker` now. Only `next` and `observe` may change that.
     fn is_ready(&self, _worker: usize) -> bool {
         true
+    }
+
+    /// The time of the run from which it needs further operations to complete its test, even after the time limit.
+    /// For example, the holder of a lock is still waiting for its lease to run out.
+    fn unfinished_until(&self) -> Option<Duration> {
+        None
     }
 
     /// Turns one of the [optional operations](crate::workload::Workload::optional_operations), or

@@ -7,7 +7,8 @@ use crate::generator::lock::{LockGenerator, Protection};
 pub const LEASE: Workload = Workload {
     name: "lease",
     about: "Clients elect a leader with a key: a client that creates the key holds it while it \
-            keeps its lease alive, and gives up by revoking the lease. No two clients may surely \
+            keeps its lease alive, and gives up by revoking the lease. Some holders pause until \
+            their lease has run out, and then renew and revoke it. No two clients may surely \
             hold a key at the same time. Finds keep-alives without effect, leases that end early, \
             and keys that vanish before their lease.",
     interface: Interface::Lease,

@@ -7,8 +7,8 @@ use crate::generator::lock::{LockGenerator, Protection};
 pub const LOCK: Workload = Workload {
     name: "lock",
     about: "Clients take locks that live as long as their leases, use the protected resource with \
-            the token of the lock, and release the lock. Some pause for longer than the lease \
-            right after they got the lock, and some use a token long after the release. No two \
+            the token of the lock, and release the lock. Some holders pause for up to four times the \
+            reported lease, and then go on as if they still had the lock. No two \
             clients may surely hold a lock at the same time, tokens must grow, and no token may be \
             accepted after a newer one. Finds leases that end early, locks with two holders, and \
             tokens in the wrong order.",

@@ -105,8 +105,8 @@ pub enum Interface {
     /// Logs: `send` `[["send", log, message]]`, whose result has `[offset, message]` for the
     /// message; `poll` `[["poll", {log: []}]]`, whose result has `[offset, message]` pairs.
     Log,
-    /// A lock per key: `acquire` gives `{"token": _, "lease-ms": _, "lease": _}`; with
-    /// `{"pause-ms": _}` the client pauses before it goes on. `release` and `use` take that result.
+    /// A lock per key: `acquire` gives `{"token": _, "lease-ms": _, "lease": _}`. `release` and
+    /// `use` take that result.
     Lock,
     /// As [`Interface::Lock`], without `use`; `acquire` with `{"lease": _}` keeps that lease alive.
     Lease,

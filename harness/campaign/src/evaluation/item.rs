@@ -160,7 +160,8 @@ impl Item {
             (ItemKind::Finding(number), Exit::Invalid)
         };
         let cases = BTreeSet::from_iter(finding.cases().into_iter().map(str::to_owned));
-        let mut reasons = vec![format!("seen {}", finding.describe_frequency())];
+        let mut reasons = Vec::from_iter(finding.describe_known_bug());
+        reasons.push(format!("seen {}", finding.describe_frequency()));
         reasons.extend((!cases.is_empty()).then(|| format!("found with {}", list_cases(&cases))));
         reasons.extend(finding.describe_trigger());
         reasons.extend(

@@ -94,7 +94,9 @@ pub fn evaluate(
     //    Only the scenarios of accepted findings are no runs in this sense: they are expected to fail.
     let mut unaccepted =
         Vec::from_iter((1..).zip(&findings).filter(|(_, it)| it.accepted_label().is_none()));
-    unaccepted.sort_by_key(|(_, finding)| (finding.needs_posix(), !finding.signature().is_loss()));
+    unaccepted.sort_by_key(|(_, it)| {
+        (it.known_as().is_some(), it.needs_posix(), !it.signature().is_loss())
+    });
     let mut items = Vec::from_iter(
         unaccepted.iter().map(|(number, it)| Item::of_finding(*number, it, request, accepted)),
     );

@@ -80,9 +80,9 @@ pub(crate) fn group_into_findings(
 
 impl FindingContext<'_> {
     fn group_of(&self, occurrence: Occurrence) -> OccurrenceGroup {
-        let trigger = self.explanations.get(&occurrence.id()).and_then(|it| it.trigger.as_ref());
+        let explanation = self.explanations.get(&occurrence.id()).copied();
         OccurrenceGroup {
-            profile: Profile::new(&occurrence, trigger),
+            profile: Profile::new(&occurrence, explanation),
             occurrences: vec![occurrence],
         }
     }

@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use platform::output;
 use report::words;
-use runner::failure::{FaultsAndSettings, SPIN, START, Signature, Trigger, is_limit, title};
+use runner::failure::{
+    FaultsAndSettings, SPIN, START, Signature, Trigger, is_limit, title, without_numbers,
+};
 use runner::scenario::Rate;
 
 use super::Occurrence;
@@ -91,8 +93,9 @@ impl Finding {
         let mut refused_calls = example.primary().refused_calls.clone();
         refused_calls
             .retain(|call| occurrences.iter().all(|it| it.primary().refused_calls.contains(call)));
-        // A busy wait never ends in a simulation, because the simulated clock stands still meanwhile.
-        let may_be_artefact = is_spin || !refused_calls.is_subset(context.harmless_refusals);
+        // A loop that waits for the clock may end much sooner in a real run.
+        let may_be_wait = is_spin && occurrences.iter().all(|it| !it.primary().is_endless);
+        let may_be_artefact = may_be_wait || !refused_calls.is_subset(context.harmless_refusals);
         Finding {
             other_failures: other_failures(&occurrences, &profile.primary, &explanation),
             smallest: smaller.unwrap_or_else(|| example.clone()),
@@ -151,6 +154,40 @@ impl Finding {
     /// Whether the failure occurs only under the disk model posix, and not under ext4.
     pub(crate) fn needs_posix(&self) -> bool {
         self.explanation.needs_posix && self.common_settings().contains("--disk-model=posix")
+    }
+
+    /// The unusual options that all runs had, and without which the example has passed.
+    pub(crate) fn needed_options(&self) -> BTreeSet<String> {
+        &self.explanation.needed_options & &self.common_settings()
+    }
+
+    /// Of the files that the smallest run has lost, those that most other runs have lost too, the outermost first.
+    pub(crate) fn lost_files(&self) -> Vec<&str> {
+        let own = &self.smallest.primary().lost_files;
+        let runs_with = |file: &str| {
+            let file = without_numbers(file);
+            let has_it = |it: &&Occurrence| {
+                it.primary().lost_files.iter().any(|it| without_numbers(it) == file)
+            };
+            self.occurrences.iter().filter(has_it).count()
+        };
+        let most = own.iter().map(|file| runs_with(file)).max();
+        let mut files =
+            Vec::from_iter(own.iter().map(String::as_str).filter(|it| Some(runs_with(it)) == most));
+        files.sort_by_key(|file| file.matches('/').count());
+        files
+    }
+
+    /// The bug with the same symptom that the adapter file lists for the tested version.
+    pub(crate) fn known_as(&self) -> Option<&Label> {
+        let mut runs = [&self.smallest].into_iter().chain(&self.occurrences);
+        runs.find_map(|it| it.primary().known_as.as_ref())
+    }
+
+    /// For example `same symptom as the known bug “A watch skips changes”: LINK`.
+    pub(crate) fn describe_known_bug(&self) -> Option<String> {
+        let Label { title, issue } = self.known_as()?;
+        Some(format!("same symptom as the known bug “{title}”: {issue}"))
     }
 
     /// The settings that all runs of the finding had.
@@ -214,7 +251,11 @@ impl Finding {
     pub fn title(&self) -> String {
         let failure = self.smallest.primary();
         let title = if failure.title.is_empty() { &failure.summary } else { &failure.title };
-        format!("{title}{}", if self.needs_posix() { " (needs the disk model posix)" } else { "" })
+        match (self.needs_posix(), self.lost_files().first()) {
+            (false, _) => title.clone(),
+            (true, None) => format!("{title} (needs the disk model posix)"),
+            (true, Some(file)) => format!("{title} (needs the disk model posix; lost {file})"),
+        }
     }
 
     /// For example `needs a restart`, or `seen with a kill and a pause` until that is known. `None` if the finding has no files to experiment with.
@@ -248,8 +289,9 @@ impl Finding {
     pub(crate) fn describe_suspicion(&self) -> Option<String> {
         let calls = Vec::from_iter(&self.refused_calls);
         let cause = match calls[..] {
+            _ if self.occurrences.iter().any(|it| it.primary().is_endless) => return None,
             _ if self.signature().check == SPIN => {
-                "A busy wait never ends in simulation".to_owned()
+                "A busy wait may end much sooner in a real run".to_owned()
             }
             [] => return None,
             _ => format!("The simulator does not support {}", words::join_with_and(&calls)),
@@ -283,6 +325,8 @@ fn best_example<'a>(
         (
             it.run.folder.is_some() || !it.run.plan.is_empty(),
             !it.primary().signature.may_be_loss(),
+            // If one cause has several symptoms, the worst gives the title.
+            it.primary().signature.is_loss(),
             // Only a simulated run repeats exactly, and can be traced.
             smallest.is_simulated,
             trigger.is_some_and(|trigger| profile.always_had(&trigger.needs)),

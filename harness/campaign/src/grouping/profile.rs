@@ -3,10 +3,13 @@
 use std::collections::BTreeSet;
 
 use nemesis::FaultClass;
-use runner::failure::{FaultsAndSettings, RECOVERY, STALE_READ, Signature, Trigger, WENT_BACK};
+use runner::failure::{
+    FaultsAndSettings, RECOVERY, STALE_READ, Signature, WENT_BACK, without_numbers,
+};
 
 use super::Occurrence;
 use crate::acceptance::Label;
+use crate::outcome::Explanation;
 
 /// The distinct failures and faults of a finding's runs. Comparing these sets instead of the runs
 /// keeps the time for grouping linear in the number of runs.
@@ -25,10 +28,20 @@ pub(crate) struct Profile {
     pub(super) fault_sets: BTreeSet<BTreeSet<FaultClass>>,
     /// The faults and settings that the failure needs. `None` unless experiments have isolated them.
     pub(super) needs: Option<FaultsAndSettings>,
+    /// The function of a crash whose signature has only a signal.
+    function: Option<String>,
+    /// Each pair of an unusual option that the failure needs and a file that its run has lost.
+    option_and_loss: BTreeSet<(String, String)>,
 }
 
 impl Profile {
-    pub(super) fn new(occurrence: &Occurrence, trigger: Option<&Trigger>) -> Profile {
+    pub(super) fn new(occurrence: &Occurrence, explanation: Option<&Explanation>) -> Profile {
+        let trigger = explanation.and_then(|it| it.trigger.as_ref());
+        let smaller = explanation.and_then(|it| it.smaller_run.as_ref()?.failures.first());
+        let lost = &smaller.unwrap_or(occurrence.primary()).lost_files;
+        let options = explanation.iter().flat_map(|it| &it.needed_options);
+        let pairs =
+            options.flat_map(|it| lost.iter().map(|file| (it.clone(), without_numbers(file))));
         let primary = occurrence.primary().signature.clone();
         let mut profile = Profile {
             system: occurrence.run.evidence.conditions.system.clone(),
@@ -38,6 +51,8 @@ impl Profile {
             failures: occurrence.signatures().cloned().collect(),
             fault_sets: [occurrence.possible_causes().faults].into(),
             needs: None,
+            function: occurrence.primary().function.clone(),
+            option_and_loss: pairs.collect(),
         };
         profile.needs =
             trigger.map(|it| it.needs.clone()).filter(|needs| profile.always_had(needs));
@@ -48,6 +63,8 @@ impl Profile {
     pub(super) fn add(&mut self, other: Profile) {
         self.primaries.extend(other.primaries);
         self.failures.extend(other.failures);
+        self.function = self.function.take().or(other.function);
+        self.option_and_loss.extend(other.option_and_loss);
         self.fault_sets.extend(other.fault_sets);
         let triggers = [self.needs.take(), other.needs];
         self.needs = triggers.into_iter().flatten().find(|needs| self.always_had(needs));
@@ -95,6 +112,13 @@ impl Profile {
             return self.accepted == other.accepted;
         }
         if !self.has_system_of(other) {
+            return false;
+        }
+        // One lost file has many symptoms: a crash if one node loses it, and lost data if all do.
+        if !self.option_and_loss.is_disjoint(&other.option_and_loss) {
+            return true;
+        }
+        if self.function.iter().zip(&other.function).any(|(own, other)| own != other) {
             return false;
         }
         let is_same_failure = self.has_primary_failure_like(&other.primary);

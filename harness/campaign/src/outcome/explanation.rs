@@ -1,6 +1,6 @@
 //! The conclusions of the work that explains a failure: isolating, shrinking and measuring.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use runner::failure::Trigger;
@@ -22,6 +22,9 @@ pub struct Explanation {
     pub trigger: Option<Trigger>,
     /// Whether the failure occurred under the disk model posix, and not under ext4.
     pub(crate) needs_posix: bool,
+    /// The unusual options of the run, such as `--first-start=unsynced`, without which its scenario passed.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) needed_options: BTreeSet<String>,
     /// The smallest known run with the same failure, which is that run's only listed failure.
     pub(crate) smaller_run: Option<Arc<RunOutcome>>,
     /// How far `smaller_run` was reduced.
@@ -46,6 +49,11 @@ pub enum ShrinkStage {
 }
 
 impl Explanation {
+    pub(crate) fn set_needed_options(&mut self, options: BTreeSet<String>) {
+        self.needs_posix = options.contains("--disk-model=posix");
+        self.needed_options = options;
+    }
+
     /// Whether the explanation has a smaller run, and how far that run was reduced.
     pub(crate) fn shrink_stage(&self) -> Option<ShrinkStage> {
         self.smaller_run.as_ref().map(|_| self.stage)

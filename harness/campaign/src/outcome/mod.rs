@@ -134,8 +134,20 @@ pub struct RunFailure {
     pub explanation: Vec<String>,
     /// System calls that the simulation refused in this run, and that could have caused the failure.
     pub refused_calls: BTreeSet<String>,
+    /// For a crash without a message: the function at the top of its stack, if that is known.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub function: Option<String>,
+    /// See [`runner::failure::Failure::is_endless`].
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_endless: bool,
     /// The time by which a simulated run had shown the failure. A repetition can stop there.
     pub visible_at: Option<Duration>,
+    /// The outermost files and folders that power losses had taken or cut before the failure, such as `data/member`.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub lost_files: BTreeSet<String>,
+    /// The `[[known]]` bug of the adapter file that has this symptom in the tested version.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub known_as: Option<Label>,
     /// The entry under which an earlier release accepted this failure. Those releases stored only
     /// the labels of entries, so their decision cannot be computed again.
     pub accepted_as: Option<Label>,

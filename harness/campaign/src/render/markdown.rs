@@ -9,6 +9,7 @@ use platform::output;
 use report::{files, words};
 use runner::run::records::own_files::claim;
 
+use super::inline::{Part, parts};
 use crate::executor::folder::SUMMARY;
 
 /// The environment variable that names the file which GitHub Actions shows on the page of a job.
@@ -16,7 +17,7 @@ const JOB_SUMMARY_VARIABLE: &str = "GITHUB_STEP_SUMMARY";
 /// Maximum number of rows of a table or list. GitHub drops a summary of more than 1 MiB.
 const ITEMS_MAX: usize = 40;
 /// Maximum number of characters of one escaped text.
-const CHARACTERS_MAX: usize = 600;
+const CHARACTERS_MAX: usize = 700;
 
 /// A Markdown document. All texts are escaped, because they can come from the system under test.
 pub(crate) struct JobSummary(String);
@@ -52,6 +53,13 @@ impl JobSummary {
             self.0 += &format!("### {heading} ({})\n\n", lines.len());
             self.lines(lines.iter().map(|line| format!("- {}\n", escaped(line.as_ref()))));
         }
+    }
+
+    pub(crate) fn numbered(&mut self, lines: &[String]) {
+        self.0.extend(
+            (1..).zip(lines).map(|(number, line)| format!("{number}. {}\n", escaped(line))),
+        );
+        self.0.push('\n');
     }
 
     fn lines(&mut self, lines: impl ExactSizeIterator<Item = String>) {
@@ -91,26 +99,23 @@ fn block(text: &str) -> String {
     format!("    {}\n\n", text.replace(['\r', '\n'], "\n    "))
 }
 
-/// Converts `text` to one line of Markdown in which no character acts as markup.
+/// Converts `text` to one line of Markdown in which only backticks around code act as markup.
 ///
 /// URLs become autolinks (`<https://...>`) instead of being escaped, because GitHub would include
 /// the backslashes in the link.
 pub(crate) fn escaped(text: &str) -> String {
     let text = words::shorten(text.trim(), CHARACTERS_MAX);
-    let mut rest = &text[..];
     let mut line = String::new();
-    while let Some(start) =
-        ["https://", "http://"].iter().filter_map(|scheme| rest.find(scheme)).min()
-    {
-        let word = rest[start..]
-            .split(|sign: char| !sign.is_ascii_graphic() || "<>`|\\\"".contains(sign))
-            .next();
-        let address = word.unwrap_or_default().trim_end_matches([')', ':', ';', ',', '.', '\'']);
-        line += &format!("{}<{address}>", without_markup(&rest[..start], line.is_empty()));
-        rest = &rest[start + address.len()..];
+    for part in parts(&text) {
+        line += &match part {
+            Part::Text(text) => without_markup(text, line.is_empty()),
+            // A backtick beside another would change where the code ends.
+            Part::Code(code) if line.ends_with('`') => format!(" `{code}`"),
+            Part::Code(code) => format!("`{code}`"),
+            Part::Link(address) => format!("<{address}>"),
+        };
     }
-    let end = without_markup(rest, line.is_empty());
-    line + &end
+    line
 }
 
 fn without_markup(text: &str, starts_line: bool) -> String {
@@ -134,11 +139,11 @@ mod tests {
     fn text_of_a_system_stays_text() {
         let mut summary = JobSummary::new("<b>");
         summary.heading("![x](y)");
-        summary.paragraph("1. lost\n# `key`");
+        summary.paragraph("1. lost\n# `<key>` `a|b");
         summary.code("echo '\n```\n<i>'");
         assert_eq!(
             summary.text(),
-            "## \\<b\\>\n\n### !\\[x\\](y)\n\n1\\. lost \\# \\`key\\`\n\n    \
+            "## \\<b\\>\n\n### !\\[x\\](y)\n\n1\\. lost \\# `<key>` \\`a\\|b\n\n    \
              echo '\n    ```\n    <i>'\n\n"
         );
     }

@@ -9,6 +9,7 @@
 //! | `page`, `markdown` | the frame of an HTML page, and Markdown with escaped text |
 
 pub(crate) mod finding_page;
+mod inline;
 pub(crate) mod junit;
 pub(crate) mod live_findings;
 pub(crate) mod markdown;

@@ -335,7 +335,7 @@ impl FollowUps {
                 ..explanation
             };
         }
-        explanation.needs_posix = isolation.needs_posix();
+        explanation.set_needed_options(isolation.needed_options());
         if let Ok(trigger) = isolation.trigger() {
             explanation.are_experiments_done = true;
             explanation.trigger = trigger;

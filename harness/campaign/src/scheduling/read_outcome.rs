@@ -7,9 +7,9 @@ use std::time::Duration;
 use record::{EVENT, FaultRecord};
 use report::assertions::Assertions;
 use report::results::{ADAPTER_FILE, LIMITS};
-use report::{recorded_run, terminal};
+use report::{disk_losses, recorded_run, terminal};
 use runner::failure::{
-    AGREEMENT, ASSERTIONS, COMMANDS, DURABILITY, Evidence, Failure, FaultEffects, HARNESS,
+    AGREEMENT, ASSERTIONS, COMMANDS, CRASH, DURABILITY, Evidence, Failure, FaultEffects, HARNESS,
     RECOVERY, START, Signature, TERMS, USAGE, is_limit, title,
 };
 use runner::run::command_line::scenario_command;
@@ -18,6 +18,7 @@ use runner::run::{RunSpec, combined, detection};
 use workloads::checker::{Verdict, checker};
 
 use super::{RequiredFaults, RunPlan};
+use crate::acceptance::known;
 use crate::executor::pool::ChildRun;
 use crate::executor::run_record::relative;
 use crate::explain::kept_test::KeptTest;
@@ -46,6 +47,10 @@ pub(crate) fn read_outcome(root: &Path, plan: RunPlan, run: &FinishedRun<'_>) ->
     let mut observations = plan.expected;
     if let Some(folder) = folder.filter(|_| !plan.purpose.is_follow_up()) {
         observations.add(&read_observations(folder));
+    }
+    if plan.purpose == RunPurpose::Preflight {
+        // A preflight run waives what would take long, and the user has not asked for that.
+        observations.waived.clear();
     }
     let has_error =
         evidence.inconclusive.iter().any(|it| [HARNESS, USAGE].contains(&it.check.as_str()));
@@ -173,13 +178,26 @@ fn describe(folder: &Path, failure: &Failure, faults: &[FaultRecord]) -> RunFail
     let can_stop_early =
         failure.signature.workload.is_some() && repetition::read_simulation_end(folder).is_some();
     let end = failure.span.as_ref().filter(|_| can_stop_early).map(|span| span.end);
+    let until = failure.span.as_ref().map_or(u64::MAX, |span| span.end);
+    let before = faults.iter().filter(|it| it.installed_time.is_some_and(|time| time <= until));
+    // Wrong data may come from any node's disk, but a node crashes because of its own.
+    let node = failure.node.filter(|_| check == CRASH).map(|node| node.to_string());
+    let lost_files = disk_losses::lost_paths(&Vec::from_iter(before.cloned()), node.as_deref());
     RunFailure {
+        known_as: known::matching(folder, &failure.signature, &lost_files),
+        lost_files,
+        function: failure
+            .stack
+            .as_ref()
+            .filter(|_| failure.signature.is_silent_crash())
+            .and_then(|it| it.function.clone()),
         title: title::of(failure, faults),
         summary: failure.sentence().to_owned(),
         guarantee: guarantee(folder, check).to_owned(),
         operations: failure.operations().iter().map(terminal::operation_line).collect(),
         explanation: failure.explanation().to_vec(),
         refused_calls: repetition::suspect_calls(folder, check),
+        is_endless: failure.is_endless,
         visible_at: end.map(|nanoseconds| Duration::from_millis(nanoseconds.div_ceil(1_000_000))),
         ..RunFailure::of(failure.signature.clone())
     }

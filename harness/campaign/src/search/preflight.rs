@@ -161,7 +161,7 @@ pub(super) fn fault_free_case(plan: &Plan, workload: &str, world: World) -> Gene
 }
 
 pub(super) fn spec(plan: &Plan, trial: &GeneratedCase) -> RunSpec {
-    plan.common.run(trial).duration(TIME_LIMIT)
+    plan.common.run(trial).duration(TIME_LIMIT).waive(report::checklist::EXPIRY)
 }
 
 /// The result of a short preflight run.

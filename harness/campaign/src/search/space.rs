@@ -249,9 +249,7 @@ impl Space {
             .into_iter()
             .map(|(name, value)| format!("{name}={value}"));
         let had = FaultsAndSettings {
-            settings: settings
-                .chain(runner::run::detection::evidence::unusual_options(spec))
-                .collect(),
+            settings: settings.chain(runner::run::spec::unusual::unusual_options(spec)).collect(),
             ..FaultsAndSettings::default()
         };
         for Exclusion { part, .. } in self.exclusions.iter().filter(|exclusion| {

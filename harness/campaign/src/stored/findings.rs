@@ -370,7 +370,6 @@ impl FindingJson {
         });
         let explanation = Explanation {
             about,
-            revision: 0,
             are_experiments_done: self.is_tested,
             trigger: self
                 .needs
@@ -381,6 +380,7 @@ impl FindingJson {
             stage: self.stage,
             rate: self.rate,
             imported_failures: self.also.clone(),
+            ..Explanation::default()
         };
 
         let mut runs = Vec::from_iter(self.occurrences.iter().map(|it| self.outcome(it)));

@@ -97,7 +97,7 @@ fn the_terminal_warns_of_an_empty_file() {
     let events = fixtures::steady_read_events();
     let recording = crate::metrics::Recording::new(&run, &facts, &events, &[]);
     let judged = analysis::analyze_with_metrics(Some(folder.path()), recording, checks);
-    let shown = terminal::summary_of(&judged, "report.html", Colour::Never);
+    let shown = terminal::summary_of(&judged, &[], "report.html", Colour::Never);
     let warning = "warning     No assertion was recorded, and assertions/n1-1.jsonl is empty";
     assert!(shown.contains(warning), "{shown}");
 }

@@ -52,7 +52,7 @@ use report::exit_code::{Exit, Tally};
 use report::files::{self, WriteError};
 use report::metrics::Recording;
 use report::results::{ADAPTER_FILE, FORMAT, LIMITS, REMARKS, RunInfo, SERVICES, UNTESTED_PARTS};
-use report::{analysis, checklist, recorded_run, terminal};
+use report::{analysis, checklist, recorded_run};
 use systems::seed::stream_seed;
 use systems::setup::processes;
 use systems::{System, SystemOptions};
@@ -410,12 +410,10 @@ fn print_results(options: &ResolvedRun, judged: &Judged<'_>, run_folder: &RunFol
         let text = serde_json::to_string_pretty(judged).unwrap_or_default();
         output::result(&format!("{text}\n"));
     } else if !options.spec.quiet {
-        let colour = terminal::Colour::for_stream(&std::io::stdout());
         let path = relative_to_cwd(run_folder.file("report.html"));
-        let summary = terminal::summary_of(judged, &path, colour);
+        let summary = detection::summary(&run_folder.path(), judged, &path);
         let next = next_steps(options, judged.results.exit(), run_folder);
-        let found = detection::describe_wrong_data(&run_folder.path());
-        output::result(&format!("{summary}{found}{next}\n"));
+        output::result(&format!("{summary}{next}\n"));
     }
 }
 
@@ -474,6 +472,14 @@ fn run_info(
     }
     if !adapter_file.limits().is_empty() {
         recorded[ADAPTER_FILE][LIMITS] = adapter_file.limits().into();
+    }
+    let known = adapter_file.known_bugs();
+    if !known.is_empty() {
+        recorded[ADAPTER_FILE][report::results::KNOWN_BUGS] = serde_json::json!(known);
+    }
+    let requests = adapter_file.requests(options.parts.iter().map(|part| part.workload.name));
+    if !requests.is_empty() {
+        recorded[ADAPTER_FILE][report::results::REQUESTS] = requests.into();
     }
     if adapter_file.is_store() {
         recorded[ADAPTER_FILE][UNTESTED_PARTS] = prepare::left_out::untested_parts(options).into();

@@ -85,6 +85,14 @@ impl Generator for Limited {
         self.generator.next(worker)
     }
 
+    fn is_ready(&self, worker: usize) -> bool {
+        self.generator.is_ready(worker)
+    }
+
+    fn unfinished_until(&self) -> Option<std::time::Duration> {
+        self.generator.unfinished_until()
+    }
+
     fn lone_key(&mut self, f: &str) -> Option<Value> {
         self.generator.lone_key(f)
     }

@@ -22,6 +22,7 @@ use crate::adapter_file::services::ServiceSection;
 use crate::adapter_file::{Syntax, find_program};
 use crate::ordinary_user::as_ordinary_user;
 use crate::setup::Starts;
+use crate::start_script::StartScript;
 use crate::{Adapter, NodeContext, SystemOptions};
 
 /// The file in a node's folder that shows that its data was migrated.
@@ -145,6 +146,16 @@ impl Launcher {
             Some(section) => scope.render_command("upgrade.migrate", &section.migrate)?,
             None => Vec::new(),
         };
+        let mut script = StartScript::default();
+        if adapter.compose.is_some() {
+            // A compose file takes values from the user's environment, which may be secret.
+            script.comment(&format!("the service {} of the compose file", service.name));
+        } else {
+            node.image.iter().for_each(|image| script.comment(&format!("in the image {image}")));
+            files.iter().for_each(|file| script.file(&file.path, &file.text, file.mode));
+            script.command(&environment, &argv);
+        }
+        script.record(context, adapter.folder());
         let marker = context.log.with_file_name(MIGRATED);
         // A wrapper would report a missing program as an exit status of the node.
         let is_found_later = |argv: &[String]| {

@@ -85,7 +85,7 @@ pub struct Adapter {
     #[serde(rename = "service")]
     service_tables: BTreeMap<String, Spanned<toml::Table>>,
     /// A compose file from which the services are taken.
-    compose: Option<String>,
+    pub(crate) compose: Option<String>,
     network: sections::Network,
     pub(crate) tests: sections::Tests,
     /// Replaces `node`: a cluster that is already running.
@@ -100,6 +100,10 @@ pub struct Adapter {
     options: run_options::RunOptions,
     hunt: HuntRanges,
     documented: Vec<toml::Table>,
+    /// The `[[known]]` tables: published bugs, of any version.
+    pub known: Vec<toml::Table>,
+    /// For bug reports: the requests that the client sends, by the names of workloads with spaces between them.
+    requests: BTreeMap<String, String>,
     #[serde(rename = "workload")]
     own_workloads: BTreeMap<String, WorkloadSection>,
     #[serde(rename = "fault")]
@@ -475,6 +479,16 @@ impl Adapter {
     /// tables like accepted findings.
     pub fn documented(&self) -> &[toml::Table] {
         &self.documented
+    }
+
+    /// The sentences of `[requests]` about these workloads, after the one for `all`.
+    pub fn requests<'a>(&self, workloads: impl Iterator<Item = &'a str>) -> Vec<String> {
+        let about = |name: &str| {
+            let mut all = self.requests.iter();
+            let (_, text) = all.find(|(names, _)| names.split(' ').any(|it| it == name))?;
+            Some(if name == "all" { text.clone() } else { format!("{name}: {text}") })
+        };
+        ["all"].into_iter().chain(workloads).filter_map(about).collect()
     }
 
     /// The names and values in `[options]`.

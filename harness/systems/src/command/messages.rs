@@ -1,6 +1,7 @@
-//! Output of client programs on stderr: shown line by line with the name of its program, and kept
-//! in a file.
+//! Output of client programs on stderr: kept in a file, and shown line by line with the name of its
+//! program, as long as it says something new.
 
+use std::collections::HashMap;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 use std::os::fd::OwnedFd;
@@ -16,6 +17,9 @@ use tokio::net::unix::pipe;
 pub(super) const FILE: &str = "clients.log";
 /// Longest line; the rest continues on a new line.
 const LINE_BYTES_MAX: u64 = 8 << 10;
+/// How often the terminal shows lines that differ only in numbers, and (below) how many different lines it shows.
+const REPEATS_MAX: u32 = 3;
+const KINDS_MAX: usize = 40;
 
 /// The shared log of all client programs of a run.
 #[derive(Debug, Clone, Default)]
@@ -23,13 +27,38 @@ pub(super) struct Messages {
     path: Option<PathBuf>,
     /// None until the first message.
     file: Arc<Mutex<Option<File>>>,
+    shown: Arc<Mutex<Shown>>,
+}
+
+/// The lines that the terminal has had.
+#[derive(Debug, Default)]
+struct Shown {
+    /// The count of each line, without its numbers.
+    counts: HashMap<String, u32>,
+    has_left_out: bool,
+}
+
+impl Shown {
+    /// The text that the terminal gets for `line`, if any.
+    fn admit<'a>(&mut self, line: &'a str) -> Option<&'a str> {
+        let kind = line.replace(|sign: char| sign.is_ascii_digit(), "");
+        if self.counts.len() < KINDS_MAX || self.counts.contains_key(&kind) {
+            let count = self.counts.entry(kind).or_default();
+            if *count < REPEATS_MAX {
+                *count += 1;
+                return Some(line);
+            }
+        }
+        let is_first = !std::mem::replace(&mut self.has_left_out, true);
+        is_first.then_some("some further output of the clients is only in clients.log")
+    }
 }
 
 impl Messages {
     /// Creates the file at `path` with the first message. Without a path the messages are only
     /// shown.
     pub(super) fn new(path: Option<PathBuf>) -> Messages {
-        Messages { path, file: Arc::default() }
+        Messages { path, ..Messages::default() }
     }
 
     /// Copies the output of a pipe until it ends, on a background thread.
@@ -48,9 +77,10 @@ impl Messages {
         }
     }
 
-    /// Shows a line, and appends it to the file.
+    /// Appends a line to the file, and shows it unless the terminal has had enough such lines.
     pub(super) fn show(&self, line: &str) {
-        output::note(line);
+        let shown = if self.path.is_some() { self.shown.lock().admit(line) } else { Some(line) };
+        shown.into_iter().for_each(output::note);
         self.log(line);
     }
 
@@ -70,6 +100,19 @@ impl Messages {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_repeated_warning_hides_no_other_line() {
+        let mut shown = Shown::default();
+        let warnings =
+            Vec::from_iter((0..500).map(|it| format!("client of n{}: retry {it}", it % 3)));
+        let admitted = Vec::from_iter(warnings.iter().filter_map(|line| shown.admit(line)));
+        assert_eq!(admitted[..3], warnings[..3]);
+        assert!(admitted.len() == 4 && admitted[3].ends_with(FILE), "{admitted:?}");
+        assert_eq!(shown.admit("client of n1: KeyError"), Some("client of n1: KeyError"));
+        let different = (0..500).filter(|count| shown.admit(&"x".repeat(*count)).is_some());
+        assert_eq!(different.count(), KINDS_MAX - 2);
+    }
 
     #[tokio::test]
     async fn each_line_is_kept_with_its_writer() {

@@ -38,6 +38,41 @@ fn a_run_without_the_needed_fault_gets_its_own_finding() {
 }
 
 #[test]
+fn failures_that_need_one_option_and_lose_one_file_are_one_finding() {
+    const POSIX: &str = "--disk-model=posix";
+    let titles = |files: [&str; 2], needed: [&str; 2]| {
+        let runs = [PANIC, LOST].into_iter().zip(files).map(|(failure, file)| {
+            let mut run = outcome("a", &["power-loss", POSIX, "--fsync=off"], &[failure]);
+            run.failures[0].lost_files = [file.to_owned()].into();
+            run
+        });
+        let mut campaign = campaign(runs);
+        for (run, option) in campaign.journal.runs.iter().zip(needed) {
+            let about = FailureId { run: run.id, index: 0 };
+            let mut explanation = Explanation { about, ..Explanation::default() };
+            explanation.set_needed_options([option.to_owned()].into());
+            campaign.journal.explanations.push(explanation);
+        }
+        Vec::from_iter(finished(&campaign).findings.iter().map(|it| it.title()))
+    };
+    let [title] = &titles(["wal/1", "wal/2"], [POSIX; 2])[..] else { panic!("there are two") };
+    assert!(title.starts_with("Lost write") && title.ends_with("posix; lost wal/2)"), "{title}");
+    assert_eq!(titles(["wal/1", "snap/1"], [POSIX; 2]).len(), 2);
+    assert_eq!(titles(["wal/1"; 2], [POSIX, "--fsync=off"]).len(), 2);
+}
+
+#[test]
+fn silent_crashes_in_different_functions_are_different_findings() {
+    let runs = [Some("read"), None, Some("write"), Some("read")].map(|function| {
+        let mut run = run(&["check = 'crash', ended = 'SIGSEGV'"]);
+        run.failures[0].function = function.map(str::to_owned);
+        run
+    });
+    let findings = finished(&campaign(runs)).findings;
+    assert_eq!(Vec::from_iter(findings.iter().map(|it| it.run_count())), [3, 1]);
+}
+
+#[test]
 fn a_run_without_the_needed_setting_refutes_it() {
     let campaign = with_triggers(
         &[(&["kill", "sync=off", "--fsync=off"], &[LOST]), (&["kill", "sync=on"], &[LOST])],
@@ -89,7 +124,7 @@ fn lost_writes_stand_first_and_an_accepted_stale_read_does_not_cover_them() {
     let titles = Vec::from_iter(
         items.iter().map(|it| (it.title.split(' ').next().unwrap(), it.failures.len())),
     );
-    assert_eq!(titles, [("Lost", 2), ("Crash", 1), ("Read", 1)]);
+    assert_eq!(titles, [("Lost", 2), ("the", 1), ("Read", 1)]);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Finds out by experiment which faults and settings a failure needs.
 //!
 //! ```text
-//! fewer steps ──> ext4 ──> leave out each class of fault ──> milder classes ──> other settings
+//! usual options ──> fewer steps ──> leave out each class of fault ──> milder classes ──> other settings
 //! ```
 //!
 //! A fault class is needed if runs with just the remaining classes failed with two seeds, and runs
@@ -37,6 +37,8 @@ use crate::explain::oracle::{Oracle, OracleAnswer};
 const TRIES: usize = 3;
 /// Maximum number of seeds with which the smallest variant is tried in order to see it fail twice.
 const SEEDS_MAX: usize = 8;
+/// The options that matter only if a disk loses data.
+const DISK_OPTIONS: [&str; 2] = ["--disk-model", "--first-start"];
 
 /// The experiment that an [`Isolation`] needs next. [`Isolation::spec`] gives the options of its
 /// run.
@@ -71,6 +73,8 @@ pub struct Isolation {
     smaller: VecDeque<RunSpec>,
     /// The folders of the failed runs that a smaller run has replaced.
     replaced: Vec<PathBuf>,
+    /// The unusual options that were put back to their usual value once, and the outcomes of those runs.
+    put_back: BTreeMap<String, ExperimentOutcome>,
 }
 
 impl Isolation {
@@ -95,13 +99,15 @@ impl Isolation {
             variations.unchanged_variant(),
             vec![ExperimentOutcome::Failed(first)],
         )]);
-        Isolation { oracle, variations, attempts, smaller: VecDeque::new(), replaced: Vec::new() }
+        let (smaller, replaced, put_back) = Default::default();
+        Isolation { oracle, variations, attempts, smaller, replaced, put_back }
     }
 
     /// The options of the run for the experiment that [`Isolation::trigger`] asked for.
     pub fn spec(&self, NextExperiment(variant): &NextExperiment) -> RunSpec {
         let next = || self.variations.spec(variant, self.attempts.get(variant).map_or(0, Vec::len));
-        let mut spec = self.smaller.front().cloned().unwrap_or_else(next);
+        let smaller = self.smaller.front().filter(|_| variant.setting.is_none());
+        let mut spec = smaller.cloned().unwrap_or_else(next);
         // An experiment ends at the failure that it looks for. Only a stale read is certain before
         // the final reads, and only `register` is checked without a thread that would change a
         // simulation.
@@ -143,8 +149,8 @@ impl Isolation {
         }
     }
 
-    /// Takes an experiment on another finding as the base of all further experiments, if it has this failure with
-    /// fewer steps. The caller must then keep its `folder`.
+    /// Counts an experiment on another finding if this isolation needs the same run next, or takes it as the base of
+    /// all further experiments if it has this failure with fewer steps. Returns whether the caller must keep its `folder`.
     pub(crate) fn adopt(
         &mut self,
         spec: &RunSpec,
@@ -152,6 +158,14 @@ impl Isolation {
         folder: Option<&Path>,
         accepted: &Accepted,
     ) -> bool {
+        if let Err(next) = self.trigger() {
+            let own = self.spec(&next).stop_at_crash(spec.stop_at_crash).fail_fast(spec.fail_fast);
+            // A run that has ended early at another failure says nothing about this one.
+            if own == *spec && self.outcome(run, folder, accepted) != ExperimentOutcome::NotReached
+            {
+                return self.record(next, run, folder, accepted);
+            }
+        }
         let is_smaller = spec.steps.len() < self.variations.spec.steps.len()
             && self.variations.has_system_of(spec);
         let outcome = self.outcome(run, folder, accepted);
@@ -169,6 +183,7 @@ impl Isolation {
             self.variations.has_system_of(spec)
                 && workload_names(&own.workload).all(has_workload)
                 && spec.rate >= own.rate
+                && spec.time_limit >= own.time_limit
                 && self.outcome(run, None, accepted) == ExperimentOutcome::Passed
         };
         let passed = runs.iter().filter(has_passed).count().min(TRIES);
@@ -189,9 +204,10 @@ impl Isolation {
     ) -> bool {
         let attempt = self.outcome(run, folder, accepted);
         let has_failed = attempt.failed().is_some();
-        let proposal = self.smaller.pop_front();
-        let is_simpler =
-            proposal.is_some() || self.variations.under_ext4().as_ref() == Some(&variant);
+        let option = self.next_to_put_back().filter(|(_, next)| *next == variant);
+        let proposal = self.smaller.pop_front_if(|_| option.is_none());
+        let is_simpler = proposal.is_some() || option.is_some();
+        self.put_back.extend(option.map(|(option, _)| (option, attempt.clone())));
         if let Some(next) =
             attempt.failed().filter(|_| is_simpler).and_then(|it| self.restart_from(&it.folder))
         {
@@ -210,21 +226,28 @@ impl Isolation {
     fn restart_from(&self, run: &Path) -> Option<Isolation> {
         let failure = detection::find(run, self.oracle.wanted.first()?)?;
         let next = Isolation::new(run, &failure, &self.variations.baseline).ok()?;
-        Some(Isolation { replaced: self.failed_runs().map(Path::to_owned).collect(), ..next })
+        let replaced = self.failed_runs().map(Path::to_owned).collect();
+        Some(Isolation { replaced, put_back: self.put_back.clone(), ..next })
     }
 
-    /// Whether the failure needs the disk model `posix`: the run had a power loss or a stronger
-    /// fault, and passed under the model `ext4`.
-    pub(crate) fn needs_posix(&self) -> bool {
-        self.variations
-            .under_ext4()
-            .is_some_and(|it| self.best_outcome(&it) == Ok(&ExperimentOutcome::Passed))
-            && self
-                .variations
-                .unchanged_variant()
-                .faults
-                .iter()
-                .any(|class| *class >= FaultClass::PowerLoss)
+    fn next_to_put_back(&self) -> Option<(String, RunVariant)> {
+        let mut all = self.variations.with_usual_options().into_iter();
+        all.find(|(option, _)| !self.put_back.contains_key(option))
+    }
+
+    /// The unusual options with whose usual value the scenario has passed, and never failed.
+    pub(crate) fn needed_options(&self) -> BTreeSet<String> {
+        let faults = self.variations.unchanged_variant().faults;
+        let meets_disk = faults.iter().any(|class| *class >= FaultClass::PowerLoss);
+        let is_needed = |(option, usual): &(String, RunVariant)| {
+            let tried = self.attempts.iter().filter(|(it, _)| it.setting == usual.setting);
+            let is_of_disk = DISK_OPTIONS.contains(&FaultsAndSettings::name_of(option));
+            self.put_back.get(option) == Some(&ExperimentOutcome::Passed)
+                && tried.flat_map(|(_, outcomes)| outcomes).all(|it| it.failed().is_none())
+                && (meets_disk || !is_of_disk)
+        };
+        let all = self.variations.with_usual_options().into_iter();
+        all.filter(is_needed).map(|(option, _)| option).collect()
     }
 
     /// The folders of all runs that showed the failure, including the original run.
@@ -249,10 +272,12 @@ impl Isolation {
     /// result. `Err` asks the caller to run another experiment and to [`Isolation::record`] it.
     pub fn trigger(&self) -> Result<Option<Trigger>, NextExperiment> {
         let mut failing = self.variations.unchanged_variant();
+        if let Some((_, variant)) = self.next_to_put_back() {
+            return Err(NextExperiment(variant));
+        }
         if !self.smaller.is_empty() {
             return Err(NextExperiment(failing));
         }
-        self.first_that_fails(Vec::from_iter(self.variations.under_ext4()))?;
         while let Some(less) = self.first_that_fails(self.variations.reductions(&failing))? {
             failing = less;
         }

@@ -114,7 +114,41 @@ fn an_experiment_without_faults_counts_for_another_finding_if_it_has_its_setting
     };
     let same = RunSpec::default;
     assert!(!asks_for_faultless_run(same()));
-    for other in [same().settings("sync=on"), same().rate(1.0), same().workload("set")] {
+    for other in [
+        same().settings("sync=on"),
+        same().rate(1.0),
+        same().workload("set"),
+        same().duration(std::time::Duration::from_secs(1)),
+    ] {
         assert!(asks_for_faultless_run(other));
+    }
+}
+
+/// An isolation of a lost element after a power loss, under two unusual options.
+fn with_unusual_options() -> Isolation {
+    let mut variations = variations(&["1s for 1s: pause", "3s for 1s: power-loss all"]);
+    variations.spec.set_from_text("disk-model", "posix").unwrap();
+    variations.spec.set_from_text("first-start", "unsynced").unwrap();
+    let first = FailedExperiment { folder: "run".into(), faults: had(&variations.spec).faults };
+    let oracle = Oracle::new(vec![Signature::example(LOST)], FaultEffects::Required);
+    let smaller = [variations.spec.clone().steps(Vec::new())].into();
+    Isolation { smaller, ..Isolation::of(oracle, variations, first) }
+}
+
+#[test]
+fn the_first_experiments_put_back_the_usual_options_for_all_findings_of_a_run() {
+    let (mut own, mut other) = (with_unusual_options(), with_unusual_options());
+    let (passed, accepted) = (Evidence::example(&[], &[]), Accepted::default());
+    for option in ["disk-model", "first-start"] {
+        let next = own.trigger().unwrap_err();
+        let spec = own.spec(&next);
+        assert_eq!(spec.differences(&own.variations.spec), [option]);
+        own.record(next, &passed, None, &accepted);
+        other.adopt(&spec, &passed, None, &accepted);
+    }
+    for isolation in [own, other] {
+        let needed = Vec::from_iter(isolation.needed_options());
+        assert_eq!(needed, ["--disk-model=posix", "--first-start=unsynced"]);
+        assert!(isolation.spec(&isolation.trigger().unwrap_err()).steps.is_empty());
     }
 }

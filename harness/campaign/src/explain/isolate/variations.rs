@@ -9,13 +9,12 @@ use nemesis::FaultClass;
 use nemesis::fault::{FAULTS, FaultKind};
 use nemesis::faults::{HOLD, KILL, PARTITION, PAUSE};
 use nemesis::spec::Target;
-use platform::disk::DiskModel;
 use record::FaultRecord;
 use report::recorded_run;
 use runner::failure::{Failure, FaultsAndSettings, is_limit};
-use runner::run::detection::evidence::{SYSTEM_OPTIONS, unusual_options, usual_options};
 use runner::run::prepare::fit::missing_fault;
 use runner::run::prepare::moved;
+use runner::run::spec::unusual::{SYSTEM_OPTIONS, unusual_options, usual_options};
 use runner::run::{RunSpec, World};
 use runner::scenario::{self, BegunStep, Scenario, Step};
 use systems::Adapter;
@@ -220,12 +219,12 @@ impl Variations {
         possible_steps(vec![step.with_fault(fault)], &self.spec).pop().filter(|_| is_choice)
     }
 
-    /// The variant with all faults and the disk model `ext4`. `None` unless the failed run used the
-    /// model `posix`.
-    pub(super) fn under_ext4(&self) -> Option<RunVariant> {
-        let setting = Some("--disk-model=ext4".to_owned());
-        (self.spec.disk_model == Some(DiskModel::Posix))
-            .then(|| RunVariant { setting, ..self.unchanged_variant() })
+    /// Each unusual option of the failed run, such as `--disk-model=posix`, and the variant with all faults that
+    /// has the option's usual value. Settings of the system are left alone, because their defaults may promise less.
+    pub(super) fn with_usual_options(&self) -> Vec<(String, RunVariant)> {
+        let options = self.settings().into_iter().filter(|it| it.own.starts_with("--"));
+        let variant = |setting| RunVariant { setting: Some(setting), ..self.unchanged_variant() };
+        options.filter_map(|mut it| Some((it.own, variant(it.others.pop()?)))).collect()
     }
 
     /// Whether another run tests the same system as the failed run, with the same settings.

@@ -117,8 +117,10 @@ pub fn replay(runs: &ChildRuns, spec: &ReplaySpec, show: fn(&str)) -> anyhow::Re
         if must_repeat {
             let repetition = repetition::compare(&spec.run, folder)?;
             show(&format!("{}\n", repetition.lines.join("\n")));
+            let was_preempted =
+                [spec.run.as_path(), folder].into_iter().any(repetition::was_preempted);
             tally.extend(
-                (!repetition.has_same_history && maker == HarnessBuild::This)
+                (!repetition.has_same_history && maker == HarnessBuild::This && !was_preempted)
                     .then_some(Exit::HarnessFailure),
             );
         }

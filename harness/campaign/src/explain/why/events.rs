@@ -1,12 +1,15 @@
 //! Describes the events of a run around the moment at which its violation became certain.
 
+use std::cmp::Reverse;
+use std::ops::RangeInclusive;
+
 use report::node_log::LogLine;
 use report::recorded_run::RecordedRun;
 use report::results::Results;
 use report::words::{self, format_time};
 use workloads::checker::Verdict;
 
-use super::bisect::{Bounds, PRECISION};
+use super::bisect::Bounds;
 
 /// Maximum time by which a decision may precede its record, in nanoseconds.
 const SLACK: u64 = 5_000_000;
@@ -28,13 +31,21 @@ struct Event {
     text: String,
 }
 
+/// What the branches of a run have shown.
+pub(super) struct Conclusion {
+    pub(super) bounds: Bounds,
+    /// Number of branches from the moment `certain` of the bounds.
+    pub(super) branches: u32,
+    /// Whether further branches have confirmed that the bounds enclose one deciding moment.
+    pub(super) is_moment: bool,
+}
+
 /// Returns a sentence that says when the violation became certain, and the events around that moment.
 pub(super) fn explain(
     run: &RecordedRun,
     results: &Results,
     logs: &[LogLine],
-    Bounds { avoidable, certain }: Bounds,
-    futures: u32,
+    Conclusion { bounds: Bounds { avoidable, certain }, branches, is_moment }: Conclusion,
 ) -> String {
     let invalid = results.checks.iter().filter(|check| check.verdict == Verdict::Invalid);
     let mut text: String =
@@ -42,7 +53,7 @@ pub(super) fn explain(
     if text.is_empty() {
         text = format!("{}\n", results.recovery.summary);
     }
-    let tried = format!("{futures} of {futures} fault-free branches were invalid");
+    let tried = format!("{branches} of {branches} fault-free branches were invalid");
     let Some(avoidable) = avoidable else {
         return text + &format!("\nThe violation needs no fault: from the start, {tried}.\n");
     };
@@ -52,18 +63,31 @@ pub(super) fn explain(
     };
     let mut events = faults(run, avoidable, certain + SLACK);
     events.extend(counterexample(results));
-    events.extend(log_lines(logs, certain));
+    events.extend(log_lines(logs, avoidable..=certain, is_moment));
     let is_between = |time: u64| (avoidable..=certain + SLACK).contains(&time);
     events.sort_by_key(|event| event.time);
     let cause =
         events.iter().filter(|event| is_between(event.time)).min_by_key(|event| event.source);
-    let next = if certain - avoidable > PRECISION {
-        "the search ended too early to find the cause".to_owned()
+    text += &if is_moment {
+        let cause =
+            cause.map_or_else(|| without_event(run, certain), |it| format!("then {}", it.text));
+        format!(
+            "{until}; {cause}.
+At {}, {tried}.
+
+",
+            format_time(certain)
+        )
     } else {
-        let cause = cause.map_or_else(|| without_event(run, certain), |event| event.text.clone());
-        format!("then {cause}")
+        format!(
+            "{until}, and by {} it had happened.
+The branches single out no moment in this interval, \
+             so any of these events may be the cause:
+
+",
+            format_time(certain)
+        )
     };
-    text += &format!("{until}; {next}.\nAt {}, {tried}.\n\n", format_time(certain));
     for event in &events {
         let mark = if is_between(event.time) { '>' } else { ' ' };
         text += &format!("{mark} {:>9}  {}\n", format_time(event.time), event.text);
@@ -79,8 +103,10 @@ fn without_event(run: &RecordedRun, time: u64) -> String {
         Some(format!("`{}` had lasted {lasted}", fault.description))
     });
     match lasted.collect::<Vec<_>>().as_slice() {
-        [] => "the nodes changed their state without logging it".to_owned(),
-        faults => format!("{}, and the fault was healed too late", words::join_with_and(faults)),
+        [] => "the run has recorded no event at that moment".to_owned(),
+        faults => {
+            format!("then {}, and the fault was healed too late", words::join_with_and(faults))
+        }
     }
 }
 
@@ -122,11 +148,17 @@ fn counterexample(results: &Results) -> Vec<Event> {
     events
 }
 
-/// The log lines that are closest to a time.
-fn log_lines(logs: &[LogLine], time: u64) -> impl Iterator<Item = Event> {
-    let mut near: Vec<_> =
-        logs.iter().filter(|line| line.time.abs_diff(time) <= LOGS_AROUND).collect();
-    near.sort_by_key(|line| line.time.abs_diff(time));
+/// The log lines that are closest to a moment, or the most severe and latest lines of a longer interval.
+fn log_lines(
+    logs: &[LogLine],
+    times: RangeInclusive<u64>,
+    is_moment: bool,
+) -> impl Iterator<Item = Event> {
+    let around = times.start().saturating_sub(LOGS_AROUND)..=times.end() + LOGS_AROUND;
+    let mut near = Vec::from_iter(logs.iter().filter(|line| around.contains(&line.time)));
+    near.sort_by_key(|line| {
+        (Reverse((!is_moment).then_some(line.level)), line.time.abs_diff(*times.end()))
+    });
     near.into_iter().take(LOGS_MAX).map(|line| Event {
         time: line.time,
         source: Source::Log,

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
@@ -22,6 +23,10 @@ use super::{FOLDER, contrast};
 use crate::executor::pool::{ChildRun, Pool, Request};
 use crate::explain::oracle::{Oracle, OracleAnswer};
 use crate::explain::{Verbosity, trace};
+
+/// Number of new branches on each side of a moment. If branches fail by chance alone, fewer than 3 % of the
+/// moments pass that test.
+pub(super) const CONFIRMATIONS: u32 = 4;
 
 /// A branch: a run that repeats the original up to one moment, and then goes on without faults.
 struct Future {
@@ -75,7 +80,7 @@ impl BranchRunner<'_> {
             if open.is_empty() {
                 return Ok(bounds);
             }
-            let mut requests = self.futures(began, &open).into_iter();
+            let mut requests = self.futures(began, &open, 0..self.count).into_iter();
             for at in open {
                 let answer = self.is_avoidable(at, &mut requests)?;
                 answers.insert(at, answer);
@@ -87,8 +92,9 @@ impl BranchRunner<'_> {
         }
     }
 
-    /// Compares the passing branches of one moment with the failing branches of the next. Functions called during the
-    /// start of the cluster are left out, because every restart calls them. `None` if a side has no branch.
+    /// Tests a moment with new seeds, because the bisection ends at some moment even if each branch fails by chance.
+    /// Returns `None` unless nearly all new branches from `avoidable` pass, and all from `certain` fail. Otherwise
+    /// compares the two sides, without the functions that the start of the cluster calls, as every restart does.
     pub(super) fn compare_branches(
         &mut self,
         avoidable: u64,
@@ -96,8 +102,9 @@ impl BranchRunner<'_> {
     ) -> anyhow::Result<Option<Contrast>> {
         let began = self.original.facts.began_at.context("the run has no start time")?;
         // The first one tells the functions of the start.
-        let of_start = self.futures(began, &[avoidable]).into_iter().take(1);
-        let all = of_start.chain(self.futures(began, &[avoidable, certain])).enumerate();
+        let seeds = self.count..self.count + CONFIRMATIONS;
+        let of_start = self.futures(began, &[avoidable], 0..1).into_iter();
+        let all = of_start.chain(self.futures(began, &[avoidable, certain], seeds)).enumerate();
         let folder = self.folder.join(FOLDER);
         let mut requests = all.map(|(number, future)| {
             let functions_from = (number > 0).then_some(avoidable);
@@ -108,6 +115,7 @@ impl BranchRunner<'_> {
         let mut names = None;
         let mut failing = Vec::new();
         let mut good = Vec::new();
+        let mut number = 0;
         while let Some((_, run)) = self.pool.next_in_order(|| requests.next().transpose())? {
             if run.interrupted {
                 return self.pool.cancel(Signal::SIGKILL).map(|()| None).map_err(Into::into);
@@ -123,18 +131,25 @@ impl BranchRunner<'_> {
                 names = Some(all);
                 continue;
             };
-            if outcome == OracleAnswer::Passed {
-                good.push(contrast::traits(&observed, names, avoidable));
-            } else if outcome == OracleAnswer::Same {
-                failing.push(contrast::traits(&observed, names, avoidable));
+            number += 1;
+            let is_later = number > CONFIRMATIONS;
+            match outcome {
+                OracleAnswer::Passed if !is_later => {
+                    good.push(contrast::traits(&observed, names, avoidable))
+                }
+                OracleAnswer::Same => failing.push(contrast::traits(&observed, names, avoidable)),
+                _ => {}
+            }
+            let has_exception = is_later && outcome != OracleAnswer::Same;
+            if has_exception || number.min(CONFIRMATIONS) as usize > good.len() + 1 {
+                return self.pool.cancel(Signal::SIGKILL).map(|()| None).map_err(Into::into);
             }
         }
-        Ok((!failing.is_empty() && !good.is_empty())
-            .then(|| contrast::contrast(avoidable, &failing, &good)))
+        Ok(Some(contrast::contrast(avoidable, &failing, &good)))
     }
 
-    /// All branches from these moments.
-    fn futures(&self, began: u64, moments: &[u64]) -> Vec<Future> {
+    /// The branches with these `numbers` from each of these moments.
+    fn futures(&self, began: u64, moments: &[u64], numbers: Range<u32>) -> Vec<Future> {
         let future = |at: u64, number: u32| {
             let seed = stream_seed(self.original.info.seed, &format!("future {number}"));
             Future {
@@ -142,7 +157,7 @@ impl BranchRunner<'_> {
                 out: self.folder.join(FOLDER).join(format!("{at}-{number}")),
             }
         };
-        let futures = |&at| (0..self.count).map(move |number| future(at, number));
+        let futures = |&at| numbers.clone().map(move |number| future(at, number));
         moments.iter().flat_map(futures).collect()
     }
 

@@ -12,7 +12,8 @@
 //! Invalid ones are a sample, and prove nothing about futures that were not tried. A future that is
 //! undecided, or fails in another way, counts for neither side.
 //!
-//! Then the futures on both sides of the moment run once more with records, which `contrast` compares.
+//! Then new futures on both sides test the moment, and `contrast` compares their records. If they do not
+//! confirm it, the result is the interval from the last valid future to the end of the violation.
 //!
 //! Free cores run the futures that come next if the current ones are all invalid. They are dropped
 //! otherwise, so the result does not depend on the number of jobs.
@@ -87,7 +88,8 @@ pub struct Explained {
     pub exit_code: i32,
     /// The last moment from which a branch was valid. `None` if even the branches from the start failed.
     pub avoidable: Option<Duration>,
-    /// The first moment from which all branches were invalid. `None` if no such moment was found.
+    /// The first moment from which all branches were invalid, or the end of the violation if further branches did
+    /// not confirm that moment. `None` if no such moment was found.
     pub certain: Option<Duration>,
     /// The path of the run's report, if diagrams of these moments were added to it.
     pub report: Option<PathBuf>,
@@ -148,6 +150,7 @@ pub fn why(runs: &ChildRuns, spec: &WhySpec, progress: Verbosity) -> anyhow::Res
     let unchanged = rerun::read_original_spec(&folder)?;
     repetition::warn_of_changes(&folder, unchanged.adapter.as_deref());
 
+    let span = &group.lead.span;
     let mut futures = BranchRunner {
         folder: &folder,
         spec: unchanged,
@@ -156,24 +159,37 @@ pub fn why(runs: &ChildRuns, spec: &WhySpec, progress: Verbosity) -> anyhow::Res
         pool: Pool::new(runs, rerun.jobs),
         original: &original,
         oracle: &oracle,
-        first_moments: group
-            .lead
-            .span
-            .map_or_else(Vec::new, |span| vec![span.end + bisect::PRECISION, span.start]),
+        first_moments: span.iter().flat_map(|it| [it.end + bisect::PRECISION, it.start]).collect(),
         deadline,
         avoided: None,
     };
-    let Some(bounds) = futures.search()? else {
-        let summary =
-            "unknown: the branches from the earliest moments were inconclusive\n".to_owned();
-        return Ok(Explained::new(runs, None, None, summary));
+    let Some(mut bounds) = futures.search()? else {
+        let reason = match Instant::now() >= deadline {
+            true => "--budget ended before a branch had avoided the violation",
+            false => "a branch was inconclusive before any had avoided the violation",
+        };
+        return Ok(Explained::new(
+            runs,
+            None,
+            None,
+            format!(
+                "unknown: {reason}
+"
+            ),
+        ));
     };
-    let logs = node_log::of_run(&folder, &original.facts);
-    let mut text = events::explain(&original, &results, &logs, bounds, spec.futures);
     let mut contrast = None;
     if let Some((avoidable, certain)) = bounds.avoidable.zip(bounds.certain) {
-        contrast = futures.compare_branches(avoidable, certain)?;
+        if certain - avoidable <= bisect::PRECISION {
+            contrast = futures.compare_branches(avoidable, certain)?;
+        }
+        let shown = span.as_ref().map_or(original.facts.end, |span| span.end.max(certain));
+        bounds.certain = Some(if contrast.is_some() { certain } else { shown });
     }
+    let logs = node_log::of_run(&folder, &original.facts);
+    let branches = spec.futures + contrast.as_ref().map_or(0, |_| futures::CONFIRMATIONS);
+    let finding = events::Conclusion { bounds, branches, is_moment: contrast.is_some() };
+    let mut text = events::explain(&original, &results, &logs, finding);
     text.extend(contrast.iter().map(contrast_lines));
     let no_return = bounds.avoidable.map(|time| Moment { time, title: NO_RETURN });
     let mut report = None;

@@ -80,9 +80,13 @@ impl FailureContext {
             ),
             false => unusual_lines(&kinds, &concerned, usual, last.as_ref()),
         };
+        let stack = failure.stack.as_ref().filter(|stack| !stack.lines.is_empty());
+        let heading = "The stack of the thread".to_owned();
+        let stack = stack.map(|it| Excerpt { heading, lines: it.lines.clone(), marked: None });
         FailureContext {
             logs: service_clues::command_output(folder, failure)
                 .into_iter()
+                .chain(stack)
                 .chain(last)
                 .chain(further)
                 .collect(),

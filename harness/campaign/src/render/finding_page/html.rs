@@ -6,6 +6,7 @@ use report::words;
 
 use super::clues::Excerpt;
 use super::{BugReport, ShownRun};
+use crate::render::inline::{Part, parts};
 use crate::render::page::{page, report_link};
 
 /// Maximum number of stack frames at the top of the page.
@@ -18,10 +19,11 @@ pub(super) fn render(report: &BugReport<'_>) -> String {
             h1 { (report.finding.title()) }
             p { (report.verdict_sentence()) }
             div.command { code { (words_apart(&report.command(report.scenario_file.as_deref()))) } }
-            @for remark in report.remarks() { div.callout { (remark) } }
+            @for remark in report.remarks() { div.callout { (with_code(&remark)) } }
         }
         (first_screen(report))
         (details(report))
+        @if let Some(run) = &report.run { (steps(run)) }
         (cause(&report.trace))
         @if !report.rare.is_empty() {
             section { h2 { "Functions that the nodes called in this run, but in few other runs" } (event_list(&report.rare)) }
@@ -97,6 +99,34 @@ fn details(report: &BugReport<'_>) -> Markup {
                 ul.plain { @for symptom in report.finding.other_failures.keys() { li { (symptom) } } }
             }
             dl.values { @for fact in &report.facts { div { dt { (fact.name) } dd { (fact.value) } } } }
+        }
+    }
+}
+
+fn steps(run: &ShownRun) -> Markup {
+    html! {
+        section {
+            h2 { "Steps to reproduce" }
+            ol.explanation { @for step in &run.steps.list { li { (with_code(step)) } } }
+            p { strong { "Expected: " } (with_code(&run.steps.expected)) }
+            p { strong { "Actual: " } (with_code(&run.steps.actual)) }
+            @for note in run.steps.notes.iter().chain(&run.requests()) { p.note { (with_code(note)) } }
+            @for (node, script) in &run.start_scripts {
+                details { summary { "Command line and configuration of " (node) } div.scroll { pre { (script) } } }
+            }
+        }
+    }
+}
+
+/// Shows the parts of `text` between backticks as code, and the addresses of web pages as links.
+fn with_code(text: &str) -> Markup {
+    html! {
+        @for part in parts(text) {
+            @match part {
+                Part::Text(text) => (text),
+                Part::Code(code) => code { (code) },
+                Part::Link(address) => a href=(address) { (address) },
+            }
         }
     }
 }

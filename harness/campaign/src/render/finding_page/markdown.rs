@@ -3,11 +3,13 @@
 use report::trace::{Contrast, LOSSES, Row};
 use report::words;
 
-use super::{BugReport, sketch};
+use super::{BugReport, ShownRun, sketch};
 use crate::render::markdown::JobSummary;
 
 /// Number of calling functions to show for each traced event.
 const CALLERS: usize = 3;
+const ABOUT_SCRIPTS: &str = "Each node had an IP address of its own. To run all nodes on one Linux machine, \
+    replace the first three numbers of each address with `127.0.0`.";
 
 pub(super) fn render(report: &BugReport<'_>) -> JobSummary {
     let mut text = JobSummary::new(&report.title());
@@ -15,39 +17,51 @@ pub(super) fn render(report: &BugReport<'_>) -> JobSummary {
     report.remarks().iter().for_each(|remark| text.paragraph(remark));
     let shown = report.shown;
     text.paragraph(&report.conclusion());
-    if let Some(run) = &report.run {
-        let picture = sketch::draw_timeline(&run.failure, &run.results.fault_windows);
-        if !picture.is_empty() {
-            text.code(&picture.join("\n"));
-        }
-        text.heading("Faults");
-        text.paragraph(&report.needs());
-        let faults = run.faults();
-        text.code(&if faults.is_empty() { "none".to_owned() } else { faults.join("\n") });
-        block(&mut text, "Leaders", &run.clues.leaders);
-        run.clues.logs.iter().for_each(|log| block(&mut text, &log.heading, &log.lines));
-        block(&mut text, "The client's last error", run.clues.client_error.as_slice());
-    }
-    block(
-        &mut text,
-        "Other symptoms",
-        &Vec::from_iter(report.finding.other_failures.keys().cloned()),
-    );
-    block(&mut text, "Command", &[report.command(None)]);
-    add_trace(&mut text, report);
+    let facts = report.facts.iter().map(|fact| format!("{:<9} {}", fact.name, fact.value));
+    block(&mut text, "Version and settings", &facts.collect::<Vec<_>>());
+    report.run.iter().for_each(|run| add_steps(&mut text, report, run));
 
-    block(&mut text, "Guarantee", std::slice::from_ref(&report.shown.guarantee));
+    block(&mut text, "Guarantee", std::slice::from_ref(&shown.guarantee));
     let operations = shown.operations.iter().map(|operation| operation.trim().to_owned());
     let steps = (1..).zip(&shown.explanation).map(|(number, step)| format!("{number}. {step}"));
     let observation: Vec<String> =
         [shown.summary.clone()].into_iter().chain(operations).chain(steps).collect();
     block(&mut text, "Observation", &observation);
-    let facts = report.facts.iter().map(|fact| format!("{:<9} {}", fact.name, fact.value));
-    block(&mut text, "Version and settings", &facts.collect::<Vec<_>>());
-    text.heading("Reproduction");
+    if let Some(run) = &report.run {
+        let picture = sketch::draw_timeline(&run.failure, &run.results.fault_windows);
+        block(&mut text, "Order of the requests", &picture);
+        block(&mut text, "Leaders", &run.clues.leaders);
+        run.clues.logs.iter().for_each(|log| block(&mut text, &log.heading, &log.lines));
+        block(&mut text, "The client's last error", run.clues.client_error.as_slice());
+    }
+    let symptoms = Vec::from_iter(report.finding.other_failures.keys().cloned());
+    block(&mut text, "Other symptoms", &symptoms);
+    add_trace(&mut text, report);
+    if let Some(run) = report.run.as_ref().filter(|run| !run.start_scripts.is_empty()) {
+        text.heading("Command lines and configuration");
+        text.paragraph(ABOUT_SCRIPTS);
+        for (node, script) in &run.start_scripts {
+            text.paragraph(&format!("{node}:"));
+            text.code(script);
+        }
+    }
+    text.heading("Reproduction with Breakwater");
     text.paragraph(&report.instructions());
-    report.run.iter().for_each(|run| text.code(&run.scenario_text()));
+    text.code(&report.command(None));
+    if let Some(run) = &report.run {
+        text.paragraph("The scenario:");
+        text.code(&run.scenario_text());
+    }
     text
+}
+
+fn add_steps(text: &mut JobSummary, report: &BugReport<'_>, run: &ShownRun) {
+    text.heading("Steps to reproduce");
+    text.paragraph(&report.needs());
+    text.numbered(&run.steps.list);
+    text.paragraph(&format!("Expected: {}", run.steps.expected));
+    text.paragraph(&format!("Actual: {}", run.steps.actual));
+    run.steps.notes.iter().chain(&run.requests()).for_each(|note| text.paragraph(note));
 }
 
 fn add_trace(text: &mut JobSummary, BugReport { trace, .. }: &BugReport<'_>) {

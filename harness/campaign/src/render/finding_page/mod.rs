@@ -9,22 +9,26 @@ mod html;
 mod markdown;
 mod service_clues;
 mod sketch;
+mod steps;
 
 use std::path::{Path, PathBuf};
 
 use report::recorded_run::RecordedRun;
-use report::results::{Results, RunInfo};
+use report::results::{ADAPTER_FILE, REQUESTS, Results, RunInfo};
 use report::trace::{Row, Trace};
 use report::{disk_losses, files, recorded_run, words};
 use runner::failure::{Failure, START};
-use runner::run::command_line;
 use runner::run::detection;
 use runner::run::records::own_files::{self, claim};
 use runner::run::records::recorded_images;
 use runner::run::spec::DEFAULT_SYSTEM;
+use runner::run::{combined, command_line};
 use runner::scenario::{Identity, Scenario};
+use systems::start_script;
+use workloads::registry;
 
 use self::clues::FailureContext;
+use self::steps::Steps;
 use crate::acceptance::EntrySignatures;
 use crate::evaluation::{Campaign, Evaluation, FailureAge, finding_file};
 use crate::explain::kept_test::{self, KeptTest};
@@ -35,6 +39,9 @@ use crate::stored::findings::FindingJson;
 const EXTENSIONS: [&str; 3] = ["html", "md", "toml"];
 /// The options of a run that change the system under test, and are therefore listed on the page.
 const SETTINGS: [&str; 6] = ["settings", "snapshot-entries", "read-mode", "fsync", "shards", "bug"];
+
+/// Maximum number of lost files that a page names at its top.
+const LOST_FILES_MAX: usize = 3;
 
 const OVERLOAD: &str = "The load exceeded the system's fault-free throughput, which may be the \
                         cause. Try the scenario with a lower --rate.";
@@ -69,6 +76,9 @@ struct ShownRun {
     results: Results,
     failure: Failure,
     clues: FailureContext,
+    steps: Steps,
+    /// Each node with the shell script that starts it. Runs of earlier releases have none.
+    start_scripts: Vec<(String, String)>,
     scenario: Scenario,
     /// Whether the system could not keep up with the load even without faults.
     is_overloaded: bool,
@@ -99,10 +109,12 @@ impl FindingPages {
         let findings = &evaluation.findings;
         self.written.resize(findings.len(), String::new());
         for ((number, finding), written) in (1..).zip(findings).zip(&mut self.written) {
-            // A scenario file leaves out the failures of other findings, and so depends on their number.
+            // A scenario file leaves out the failures of other findings, and so depends on their number. The
+            // unusual log lines depend on the valid runs, and are renewed whenever those have doubled.
             let content = (
                 FindingJson::new(finding, FailureAge::default()),
                 finding.explanation.revision,
+                campaign.usual_lines.runs.checked_ilog2(),
                 findings.len(),
             );
             let content = serde_json::to_string(&content)?;
@@ -185,7 +197,35 @@ impl ShownRun {
         let clues = FailureContext::new(folder, &recorded, &failure, usual);
         let metrics = recorded_run::metrics(folder).ok().flatten();
         let is_overloaded = metrics.is_some_and(|metrics| metrics.is_overloaded());
-        Some(ShownRun { recorded, results, failure, clues, scenario, is_overloaded })
+        let steps = Steps::new(&recorded, &failure, &finding.smallest.primary().guarantee);
+        let script = |number| {
+            let node = format!("n{number}");
+            let path = folder.join("nodes").join(&node).join(start_script::FILE);
+            Some((node, std::fs::read_to_string(path).ok()?))
+        };
+        let start_scripts = (1..=recorded.info.nodes).filter_map(script).collect();
+        Some(ShownRun {
+            recorded,
+            results,
+            failure,
+            clues,
+            steps,
+            start_scripts,
+            scenario,
+            is_overloaded,
+        })
+    }
+
+    /// What the clients do, and which requests of the system that means.
+    fn requests(&self) -> Vec<String> {
+        let info = &self.recorded.info;
+        let described = info.options[ADAPTER_FILE][REQUESTS].as_array().into_iter().flatten();
+        let workloads = combined::workload_names(&info.workload).flat_map(registry::workload);
+        let purposes = workloads.filter(|it| !it.about.is_empty()).map(|workload| {
+            let about = workload.about.split(" Finds ").next().unwrap_or_default();
+            format!("The workload `{}`: {about}", workload.name)
+        });
+        purposes.chain(described.filter_map(|it| it.as_str().map(str::to_owned))).collect()
     }
 
     fn facts(&self, needs_posix: bool) -> Vec<PageFact> {
@@ -454,7 +494,36 @@ impl BugReport<'_> {
             .into_iter()
             .map(|label| format!("Known issue: {}", label.issue));
         let overload = self.run.iter().filter(|run| run.is_overloaded).map(|_| OVERLOAD.to_owned());
-        overload.chain(accepted).chain(self.finding.describe_suspicion()).collect()
+        let known =
+            self.finding.describe_known_bug().map(|it| format!("This finding has the {it}"));
+        let suspicion = self.finding.describe_suspicion();
+        known
+            .into_iter()
+            .chain(overload)
+            .chain(accepted)
+            .chain(suspicion)
+            .chain(self.needed_options())
+            .collect()
+    }
+
+    /// Says which of the search's unusual options the failure needs, and which files its run has lost.
+    fn needed_options(&self) -> Option<String> {
+        let options =
+            Vec::from_iter(self.finding.needed_options().iter().map(|it| format!("`{it}`")));
+        let lost = self.finding.lost_files().into_iter().take(LOST_FILES_MAX);
+        let lost = Vec::from_iter(lost.map(|file| format!("`{file}`")));
+        let each = if options.len() > 1 { "each of " } else { "" };
+        let mut text = format!(
+            "The scenario passed when it ran without {each}{}.",
+            words::join_with_and(&options)
+        );
+        if !lost.is_empty() {
+            text += &format!(
+                " A power loss took all or part of {}, which no sync had made durable.",
+                words::join_with_and(&lost)
+            );
+        }
+        (!options.is_empty()).then_some(text)
     }
 
     /// The last fault that fired at an event of a node, such as a sync, with the node's stack at that time.

@@ -32,11 +32,12 @@ use std::time::Duration;
 
 use check::promise;
 use platform::output::one_line;
+use report::analysis::Judged;
 use report::exit_code::Exit;
 use report::numbers::RecoveryOutcome;
 use report::recorded_run::{self, RecordedRun};
 use report::results::Results;
-use report::{combined, files, node_log};
+use report::{combined, files, node_log, terminal};
 use workloads::checker::isolation::level_allows;
 use workloads::checker::{Check, Verdict};
 use workloads::history::EventKind;
@@ -57,6 +58,9 @@ const LINEARIZABLE: &str = "linearizable";
 /// Time limit for checking a modified copy of an invalid history, to classify its failure.
 const TIME_MAX: Duration = Duration::from_secs(30);
 const MEMORY_MAX: usize = 1 << 30;
+/// Maximum number of counterexamples in the summary of a run, and (below) of the failures that it names.
+const EXAMPLES_MAX: usize = 3;
+const FOUND_MAX: usize = 10;
 
 /// Writes `failures.json` into the folder `run`, whose checks have just given `results`.
 pub fn write(run: &Path, results: &Results) -> Result<(), files::WriteError> {
@@ -78,16 +82,38 @@ pub fn find(run: &Path, wanted: &Signature) -> Option<Failure> {
     read(run).into_iter().find(|failure| wanted.matches_failure(&failure.signature))
 }
 
-/// The lines of a run's summary that name each kind of wrong data, losses first. The checks alone do not
-/// tell a lost write from a stale read.
-pub(super) fn describe_wrong_data(run: &Path) -> String {
+/// The failures of the run in the folder `run` that follow from no other, the most serious first.
+fn by_seriousness(run: &Path) -> Vec<Failure> {
     let mut failures = read(run);
-    failures.retain(|it| it.signature.anomaly.is_some());
-    failures.sort_by_key(|it| !it.signature.is_loss());
+    failures.retain(|failure| failure.caused_by.is_empty());
+    failures.sort_by_key(|Failure { signature, .. }| match signature {
+        _ if signature.is_loss() => 0,
+        _ if signature.is_wrong_data() && !signature.is_stale_read() => 1,
+        _ if signature.check == CRASH => 2,
+        _ if signature.is_stale_read() => 3,
+        _ => 4,
+    });
+    failures
+}
+
+/// The summary of the run in the folder `run` for the terminal. It is built from the run's failures, because
+/// the checks alone do not tell a lost write from a stale read.
+pub fn summary(run: &Path, judged: &Judged<'_>, report: &str) -> String {
+    let failures = by_seriousness(run);
+    let examples = failures.iter().filter(|it| !it.operations().is_empty()).take(EXAMPLES_MAX);
+    let examples = Vec::from_iter(examples.map(|failure| failure.check.clone()));
+    let colour = terminal::Colour::for_stream(&std::io::stdout());
+    let summary = terminal::summary_of(judged, &examples, report, colour);
     let faults = recorded_run::faults(run).unwrap_or_default();
     let labels = ["found"].into_iter().chain(std::iter::repeat(""));
-    let line = |(label, failure)| format!("{label:12}{}\n", one_line(&title::of(failure, &faults)));
-    labels.zip(&failures).map(line).collect()
+    let line = |(label, failure)| {
+        format!(
+            "{label:12}{}
+",
+            one_line(&title::of(failure, &faults))
+        )
+    };
+    summary + &labels.zip(failures.iter().take(FOUND_MAX)).map(line).collect::<String>()
 }
 
 pub fn has_not_started(run: &Path) -> bool {

@@ -119,6 +119,14 @@ impl ProofOfService {
         self
     }
 
+    /// Asks nothing of a node for which `is_idle` holds, given the workers of a workload and the node.
+    pub(crate) fn excuse(&mut self, is_idle: impl Fn(Range<usize>, &str) -> bool) {
+        let is_excused = |wanted: &Wanted| {
+            wanted.node.as_ref().is_some_and(|node| is_idle(wanted.clients.workers(), node))
+        };
+        self.missing.retain(|wanted| !is_excused(wanted));
+    }
+
     /// Notes the start of an operation that has time enough to complete before the limit.
     pub(in crate::run) fn observe_invocation(&mut self, invocation: &Event) {
         for wanted in self.missing.iter_mut().filter(|wanted| wanted.is_attempt(invocation)) {

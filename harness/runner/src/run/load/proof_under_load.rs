@@ -1,6 +1,7 @@
 //! A proof of service in the middle of a run, from the operations that run anyway. The watcher of the
 //! episodes asks for it, and the dispatcher serves it.
 
+use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
@@ -131,6 +132,16 @@ impl ProofUnderLoad {
     /// Waits until a proof is opened, the timetable changes, or the load must end.
     pub(crate) async fn wait_for_change(&self) {
         self.asked.notified().await;
+    }
+
+    /// See [`ProofOfService::excuse`].
+    pub(crate) fn excuse(&self, is_idle: impl Fn(Range<usize>, &str) -> bool) {
+        if let Some(Open { proof, .. }) = self.open.lock().as_mut() {
+            proof.excuse(is_idle);
+            if proof.is_complete() {
+                self.completed.notify_one();
+            }
+        }
     }
 
     /// Notes the start of an operation.

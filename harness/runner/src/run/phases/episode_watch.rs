@@ -15,6 +15,7 @@ use crate::run::load::proof_under_load::ProofUnderLoad;
 use crate::run::load::scheduler::Timetable;
 use crate::run::nodes::cluster::Cluster;
 use crate::run::phases::recovery::{self, Recovery};
+use crate::run::phases::remedies::Remedies;
 use crate::run::prepare::resolved::ResolvedRun;
 use crate::run::watchers::replica_watch::Compared;
 
@@ -108,8 +109,16 @@ impl<'a> EpisodeWatch<'a> {
             self.awaited = *unconfirmed.borrow_and_update();
             let recovery = async {
                 let Some(healed) = self.awaited else { return std::future::pending().await };
-                let measured =
-                    recovery::measure_under_load(system, cluster, &self.proof, self.options);
+                let count = self.sequence.latest_episode().map_or(0, |latest| latest + 1);
+                let kinds = self.sequence.episodes()[..count].iter().flat_map(|it| &it.kinds);
+                let remedies = Remedies::after(self.options, kinds.map(AsRef::as_ref));
+                let measured = recovery::measure_under_load(
+                    system,
+                    cluster,
+                    &self.proof,
+                    self.options,
+                    remedies,
+                );
                 (healed, measured.await)
             };
             let (healed, recovery) = tokio::select! {

@@ -24,8 +24,8 @@ use workloads::history::Event;
 
 use super::convergence::Replicas;
 use super::{
-    client_programs, control, convergence, each_leader, final_reads, recovery, untested_faults,
-    unused_disks,
+    client_programs, control, convergence, each_leader, expiry, final_reads, recovery,
+    untested_faults, unused_disks,
 };
 use crate::failure::Failure;
 use crate::run::World;
@@ -360,6 +360,13 @@ pub async fn run_recorded_phases(
     if let Some(settle) = options.settle_time().filter(|_| !is_cut_short) {
         // Also after Ctrl-C, because early final reads would look like lost writes.
         tokio::time::sleep(settle).await;
+    }
+    if facts.recovery.is_some()
+        && facts.proved.is_none()
+        && facts.harness_failures.is_empty()
+        && let Err(error) = expiry::outlast_lease(&mut dispatcher, options, began, &mut stop).await
+    {
+        facts.harness_failures.push(output::format_error_chain(&error));
     }
     let first_final = dispatcher.events().len() as u64;
     if facts.harness_failures.is_empty() && !is_cut_short {

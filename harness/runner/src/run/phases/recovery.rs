@@ -8,12 +8,13 @@
 //! 4. at the end of the run, every service that was started again stays up.
 
 use std::collections::BTreeSet;
+use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 use nemesis::plan::LEAD_IN;
 use nemesis::record::FaultRecord;
-use platform::NodeId;
+use platform::{NodeId, output};
 use report::results::RunFacts;
 use systems::System;
 use systems::setup::processes::is_refusal_of_sessions;
@@ -21,6 +22,7 @@ use tokio::time::timeout;
 use workloads::history::Event;
 
 use super::final_reads;
+use super::remedies::Remedies;
 use crate::failure::{Failure, sentences};
 use crate::run::load::proof_of_service::{ProofOfService, ProofOutcome};
 use crate::run::load::proof_under_load::ProofUnderLoad;
@@ -36,6 +38,8 @@ const POLL: Duration = Duration::from_millis(50);
 const COMMAND_INTERVAL: Duration = Duration::from_millis(500);
 /// Minimum time for a probe, so that no node fails it only because earlier steps have used up the limit.
 const PROBE_MIN: Duration = Duration::from_secs(1);
+/// A node that starts may give a documented refusal for a moment, so it must repeat the refusal this often.
+const REFUSALS_BEFORE_REMEDY: u32 = 4;
 
 /// The result of the wait for a cluster.
 pub struct Recovery {
@@ -43,11 +47,13 @@ pub struct Recovery {
     pub(in crate::run) time: Option<Duration>,
     pub(super) limit: Duration,
     pub(in crate::run) failures: Vec<Failure>,
+    remedies: Remedies,
 }
 
 impl Recovery {
     pub(in crate::run) fn new(options: &ResolvedRun) -> Recovery {
-        Recovery { time: None, limit: options.spec.recovery_limit, failures: Vec::new() }
+        let (time, failures, remedies) = Default::default();
+        Recovery { time, limit: options.spec.recovery_limit, failures, remedies }
     }
 
     pub(in crate::run) fn note(&self, facts: &mut RunFacts) {
@@ -82,6 +88,8 @@ pub(in crate::run) async fn measure(
     let began = Instant::now();
     system.abandon_probes();
     let limit = options.spec.recovery_limit.saturating_sub(waited);
+    let begun = faults.into_iter().flatten().filter(|fault| fault.installed_time.is_some());
+    recovery.remedies = Remedies::after(options, begun.map(|fault| fault.kind.as_str()));
     recovery.failures.extend(after_heal(system, cluster, options, limit).await);
     probe(system, cluster, options, limit, recovery).await;
     let serves = recovery.failures.is_empty() && faults.is_some();
@@ -236,10 +244,11 @@ pub(in crate::run) async fn measure_under_load(
     cluster: &Cluster,
     under_load: &ProofUnderLoad,
     options: &ResolvedRun,
+    remedies: Remedies,
 ) -> Recovery {
     let began = Instant::now();
     let limit = options.spec.recovery_limit;
-    let mut recovery = Recovery::new(options);
+    let mut recovery = Recovery { remedies, ..Recovery::new(options) };
     system.abandon_probes();
     recovery.failures.extend(after_heal(system, cluster, options, limit).await);
     probe(system, cluster, options, limit, &mut recovery).await;
@@ -311,6 +320,7 @@ async fn probe(
 ) {
     let limit = limit.max(PROBE_MIN);
     let more = options.refusal_time();
+    let remedies = &recovery.remedies.clone();
     let outcomes = join_all(cluster.nodes().iter().map(|&node| {
         let is_served = cluster.service_of(node).is_served;
         let serving = move || async move {
@@ -333,6 +343,7 @@ async fn probe(
             tokio::select! {
                 biased;
                 outcome = wait(serving, refusal, limit, more) => outcome,
+                never = apply_remedy(cluster, node, remedies, refusal) => match never {},
                 () = until_lost(cluster, node) => Outcome::Refused(refusal().await),
             }
         }
@@ -352,6 +363,31 @@ async fn probe(
             }
         }
     }
+}
+
+/// Restarts a node, once, if it keeps giving a `refusal` for which the system's manual prescribes that.
+async fn apply_remedy<R: Future<Output = Option<String>>>(
+    cluster: &Cluster,
+    node: NodeId,
+    remedies: &Remedies,
+    refusal: impl Fn() -> R,
+) -> Infallible {
+    let mut times = 0;
+    while !remedies.is_empty() {
+        tokio::time::sleep(COMMAND_INTERVAL).await;
+        let error = refusal().await.filter(|error| remedies.prescribe_restart(error));
+        times = if error.is_some() { times + 1 } else { 0 };
+        if let Some(error) = error.filter(|_| times == REFUSALS_BEFORE_REMEDY) {
+            let error = output::one_line(&error);
+            output::note(&format!("{node} is restarted, as its documentation prescribes: {error}"));
+            cluster.interventions.lock().push(Instant::now());
+            if let Err(error) = cluster.kill(node).and_then(|()| cluster.restart(node)) {
+                tracing::warn!("restart {node}: {error}");
+            }
+            break;
+        }
+    }
+    std::future::pending().await
 }
 
 /// Returns once it is pointless to wait for a node: it has exited for good, or half of all nodes have.

@@ -80,7 +80,7 @@ pub fn kind(name: &Path) -> Option<RunFile> {
     let parts = Vec::from_iter(name.iter().map(|part| part.to_str().unwrap_or_default()));
     Some(match parts[..] {
         [name] if PRINTED.contains(&name) => RunFile::Printed,
-        ["nodes", _, "log"]
+        ["nodes", _, "log" | systems::start_script::FILE]
         | ["assertions", _, "sdk.jsonl"]
         | ["workloads", _, "workload.json" | "model.jq"] => RunFile::Printed,
         ["assertions", name] if name.ends_with(".jsonl") => RunFile::Printed,

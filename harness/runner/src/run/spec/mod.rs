@@ -14,6 +14,7 @@ pub mod observation;
 mod options;
 pub mod search_path;
 mod text;
+pub mod unusual;
 mod value;
 pub mod waivers;
 

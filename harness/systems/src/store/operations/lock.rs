@@ -22,20 +22,14 @@ pub(super) async fn apply(
     invocation: &Invocation,
 ) -> Result<Value, Failure> {
     let name = format!("lock/{}", key(invocation));
-    let number = |part| invocation.value.get(part).and_then(Value::as_u64);
-    match (invocation.f, number("token")) {
+    match (invocation.f, invocation.value.get("token").and_then(Value::as_u64)) {
         ("acquire", _) => {
             let given = acquire(connection, name).await?;
-            let given = map([
+            Ok(map([
                 ("token", Value::from(given.token)),
                 ("lease-ms", Value::from(LEASE_MS)),
                 ("lease", Value::from(given.lease)),
-            ]);
-            if let Some(pause) = number("pause-ms") {
-                // Like a client that is stopped by the operating system or a garbage collector.
-                tokio::time::sleep(Duration::from_millis(pause)).await;
-            }
-            Ok(given)
+            ]))
         }
         ("release", Some(token)) => {
             if connection.kv.unlock(name, token).await? {

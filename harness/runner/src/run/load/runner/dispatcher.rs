@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -229,9 +230,10 @@ impl Dispatcher {
     /// Starts operations again until the proof is complete or the limit is reached.
     pub(crate) async fn run_recovery(
         &mut self,
-        proof: ProofOfService,
+        mut proof: ProofOfService,
         limit: Duration,
     ) -> Result<ProofOutcome, RunnerError> {
+        proof.excuse(|workers, node| self.are_paused(workers, node));
         if proof.is_complete() {
             return Ok(ProofOutcome { gaps: Vec::new(), took: Duration::ZERO });
         }
@@ -302,6 +304,23 @@ impl Dispatcher {
     pub(crate) async fn run_final(&mut self) -> Result<(), RunnerError> {
         self.scheduler.begin_final();
         self.drive(None, &mut Dispatched::default()).await
+    }
+
+    /// The earliest time from which a workload needs further operations to complete its test.
+    pub(crate) fn unfinished_until(&self) -> Option<Duration> {
+        self.scheduler.unfinished_until()
+    }
+
+    /// Runs one more operation on each worker of such a workload.
+    pub(crate) async fn run_unfinished(&mut self) -> Result<(), RunnerError> {
+        let operations = self.scheduler.unfinished_operations();
+        self.run_operations(operations).await
+    }
+
+    /// Whether a proof cannot be given on `node`, because those of the `workers` that use it have paused.
+    fn are_paused(&self, workers: Range<usize>, node: &str) -> bool {
+        let mut own = workers.filter(|worker| self.node_of(*worker) == node).peekable();
+        own.peek().is_some() && own.all(|worker| !self.scheduler.is_ready(worker))
     }
 
     /// Draws the last operations of each worker.
@@ -378,6 +397,7 @@ impl Dispatcher {
                 if proof.has_ended() {
                     self.scheduler.stop();
                 }
+                proof.excuse(|workers, node| self.are_paused(workers, node));
                 if let Some(timetable) = proof.timetable() {
                     self.scheduler.apply_timetable(timetable, now);
                 }

@@ -1,0 +1,90 @@
+//! The file `start.sh` in a node's folder: the node's configuration and command line as a shell script, so
+//! that a bug report can say how to start the node without Breakwater.
+
+use std::ffi::OsStr;
+use std::path::Path;
+
+use record::program::quoted;
+
+use crate::NodeContext;
+
+pub const FILE: &str = "start.sh";
+/// Further starts are not added to a file of this size.
+const BYTES_MAX: usize = 16 << 10;
+/// A variable with one of these words in its name has its value hidden.
+const SECRET_WORDS: [&str; 5] = ["PASS", "SECRET", "TOKEN", "KEY", "CREDENTIAL"];
+
+/// The script of one start.
+#[derive(Debug, Default)]
+pub(crate) struct StartScript(String);
+
+impl StartScript {
+    pub(crate) fn comment(&mut self, text: &str) {
+        self.0 += &format!("# {}\n", platform::output::one_line(text));
+    }
+
+    /// Adds a configuration file. The text of one that other users may not read is left out.
+    pub(crate) fn file(&mut self, path: &Path, text: &str, mode: Option<u32>) {
+        let name = quoted(path.as_os_str());
+        if mode.is_some_and(|mode| mode & 0o004 == 0) {
+            return self.comment(&format!("{name} is private, and is not shown"));
+        }
+        let mut end = "END".to_owned();
+        while text.lines().any(|line| line == end) {
+            end.push('_');
+        }
+        let folder = quoted(path.parent().unwrap_or(path).as_os_str());
+        self.0 +=
+            &format!("mkdir -p {folder}; cat > {name} <<'{end}'\n{}\n{end}\n", text.trim_end());
+        self.0.extend(mode.map(|mode| format!("chmod {mode:o} {name}\n")));
+    }
+
+    /// Adds the command. A program with an absolute path is named by its file name.
+    pub(crate) fn command(&mut self, environment: &[(String, String)], argv: &[impl AsRef<OsStr>]) {
+        let Some((program, arguments)) = argv.split_first() else { return };
+        let program = Path::new(program);
+        let name = program.file_name().filter(|_| program.is_absolute());
+        let variables = environment.iter().map(|(name, value)| {
+            let is_secret = SECRET_WORDS.iter().any(|word| name.to_uppercase().contains(word));
+            format!("{name}={}", quoted(if is_secret { "hidden" } else { value }.as_ref()))
+        });
+        let words = [name.unwrap_or(program.as_os_str())].into_iter();
+        let words = words.chain(arguments.iter().map(AsRef::as_ref)).map(quoted);
+        self.0 += &(Vec::from_iter(variables.chain(words)).join(" ") + "\n");
+    }
+
+    /// Adds the script to the node's file, unless an earlier start was the same. The node's data directory
+    /// becomes `n1/data`, and the `project` folder becomes the working directory.
+    pub(crate) fn record(self, context: &NodeContext, project: Option<&Path>) {
+        let data = format!("{}/data", context.node);
+        let mut script = self.0;
+        for path in [std::path::absolute(&context.data).ok(), Some(context.data.clone())] {
+            script =
+                path.iter().fold(script, |it, path| it.replace(&*path.to_string_lossy(), &data));
+        }
+        if let Some(project) = project.filter(|it| it.is_absolute() && it.parent().is_some()) {
+            script = script.replace(&format!("{}/", project.display()), "./");
+        }
+        let path = context.log.with_file_name(FILE);
+        // No verdict depends on this file, so a run goes on without it.
+        let _ = match std::fs::read_to_string(&path) {
+            Ok(earlier) if earlier.contains(&script) || earlier.len() > BYTES_MAX => Ok(()),
+            Ok(earlier) => std::fs::write(path, format!("{earlier}\n# A later start:\n{script}")),
+            Err(_) => std::fs::write(path, format!("mkdir -p {data}\n{script}")),
+        };
+    }
+}
+
+#[cfg(test)]
+#[test]
+fn a_script_repeats_a_start_and_has_no_secret() {
+    let mut script = StartScript::default();
+    script.file("conf/a b".as_ref(), "END\n$(exit 1) `x`", None);
+    script.file("key.pem".as_ref(), "hunter2", Some(0o600));
+    script.command(&[("db_password".into(), "hunter2".into())], &["/bin/cat", "conf/a b"]);
+    assert!(!script.0.contains("hunter2") && !script.0.contains("/bin/"), "{}", script.0);
+    let folder = tempfile::tempdir().unwrap();
+    let mut shell = std::process::Command::new("sh");
+    let output = shell.args(["-ec", &script.0]).current_dir(&folder).output().unwrap();
+    assert_eq!(output.stdout, b"END\n$(exit 1) `x`\n");
+}
