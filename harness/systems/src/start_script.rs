@@ -53,25 +53,47 @@ impl StartScript {
         self.0 += &(Vec::from_iter(variables.chain(words)).join(" ") + "\n");
     }
 
-    /// Adds the script to the node's file, unless an earlier start was the same. The node's data directory
-    /// becomes `n1/data`, and the `project` folder becomes the working directory.
-    pub(crate) fn record(self, context: &NodeContext, project: Option<&Path>) {
+    /// Adds the script to the node's file, unless an earlier start was the same. The node's folder becomes `n1`,
+    /// and its data directory `n1/data`.
+    pub(crate) fn record(mut self, context: &NodeContext, project: Option<&Path>) {
         let data = format!("{}/data", context.node);
-        let mut script = self.0;
-        for path in [std::path::absolute(&context.data).ok(), Some(context.data.clone())] {
-            script =
-                path.iter().fold(script, |it, path| it.replace(&*path.to_string_lossy(), &data));
-        }
-        if let Some(project) = project.filter(|it| it.is_absolute() && it.parent().is_some()) {
-            script = script.replace(&format!("{}/", project.display()), "./");
-        }
-        let path = context.log.with_file_name(FILE);
+        let folder = context.log.parent().unwrap_or(&context.log);
+        self.replace(&context.data, &data);
+        self.replace(folder, &context.node.to_string());
+        self.0.insert_str(0, &format!("mkdir -p {data}\n"));
+        self.append_to(folder, "A later start", project);
+    }
+
+    /// Adds the script to the file in the `folder` of a node, below `heading` unless it is the first. The `project`
+    /// folder becomes the working directory.
+    pub(crate) fn append_to(mut self, folder: &Path, heading: &str, project: Option<&Path>) {
+        project.into_iter().for_each(|project| self.replace(project, "."));
+        let (path, script) = (folder.join(FILE), self.0);
         // No verdict depends on this file, so a run goes on without it.
         let _ = match std::fs::read_to_string(&path) {
             Ok(earlier) if earlier.contains(&script) || earlier.len() > BYTES_MAX => Ok(()),
-            Ok(earlier) => std::fs::write(path, format!("{earlier}\n# A later start:\n{script}")),
-            Err(_) => std::fs::write(path, format!("mkdir -p {data}\n{script}")),
+            Ok(earlier) => std::fs::write(path, format!("{earlier}\n# {heading}:\n{script}")),
+            Err(_) => std::fs::write(path, script),
         };
+    }
+
+    /// Replaces a folder of this machine wherever a whole path begins with it.
+    fn replace(&mut self, folder: &Path, name: &str) {
+        let spellings = std::path::absolute(folder).into_iter().chain([folder.to_owned()]);
+        for folder in spellings.filter(|folder| folder.file_name().is_some()) {
+            let (folder, text) = (folder.to_string_lossy(), std::mem::take(&mut self.0));
+            let is_of_name = |sign: char| sign.is_alphanumeric() || "._-".contains(sign);
+            let mut end = 0;
+            for (start, _) in text.match_indices(&*folder) {
+                let (before, after) = (&text[..start], &text[start + folder.len()..]);
+                if !before.ends_with(is_of_name) && !after.starts_with(is_of_name) {
+                    self.0 += &text[end..start];
+                    self.0 += name;
+                    end = start + folder.len();
+                }
+            }
+            self.0 += &text[end..];
+        }
     }
 }
 
@@ -82,6 +104,9 @@ fn a_script_repeats_a_start_and_has_no_secret() {
     script.file("conf/a b".as_ref(), "END\n$(exit 1) `x`", None);
     script.file("key.pem".as_ref(), "hunter2", Some(0o600));
     script.command(&[("db_password".into(), "hunter2".into())], &["/bin/cat", "conf/a b"]);
+    script.comment("/run/n1 --data=/run/n1/data /run/n10 /old/run/n1");
+    script.replace("/run/n1".as_ref(), "n1");
+    assert!(script.0.ends_with("# n1 --data=n1/data /run/n10 /old/run/n1\n"), "{}", script.0);
     assert!(!script.0.contains("hunter2") && !script.0.contains("/bin/"), "{}", script.0);
     let folder = tempfile::tempdir().unwrap();
     let mut shell = std::process::Command::new("sh");

@@ -2,15 +2,16 @@
 
 use std::fs;
 
-use test_runner::Requirement::{Python, Simulation};
+use test_runner::Requirement::{Busybox, Python, Simulation};
 use test_runner::Test;
 
 use crate::exit_codes::night;
 use crate::project::Project;
 
 pub(crate) fn tests() -> Vec<Test> {
-    let test =
-        |name: &str, test: fn()| Test::ci(&format!("leases::{name}"), &[Python, Simulation], test);
+    let test = |name: &str, test: fn()| {
+        Test::ci(&format!("leases::{name}"), &[Busybox, Python, Simulation], test)
+    };
     vec![
         test("a_run_outlasts_a_lease_or_is_unknown", a_run_outlasts_a_lease),
         test("a_late_release_gets_a_bug_report", a_late_release),

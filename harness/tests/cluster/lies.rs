@@ -89,14 +89,14 @@ const CASES: &[Case] = &[
         "one-node-misses",
         &[QUIET, "--property=set-full"],
         1,
-        &["n2 has lost it or never got it"],
+        &["replica-behind in `durability`", "set-full: found 1 lost-element"],
     ),
     (
         "a_replica_that_differs_after_the_settling_time_is_found",
         "one-node-misses",
         &[QUIET, "--property=set-full --settle=1s"],
         1,
-        &["n2 has lost it or never got it"],
+        &["replica-behind in `durability`", "set-full: found 1 lost-element"],
     ),
     (
         "final_reads_wait_for_the_settling_time",

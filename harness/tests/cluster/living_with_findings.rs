@@ -445,10 +445,8 @@ fn a_page_has_the_last_words() {
     for page in ["1.md", "1.html"].map(|name| project.read(findings.join(name))) {
         assert!(!page.contains("The simulator does not support"), "{page}");
         let top = page.split("Guarantee").next().unwrap_or_default();
-        assert_has(
-            top,
-            &["crash of n1 after a kill", "segment 7 is missing", "last error", "--scenario"],
-        );
+        assert_has(top, &["crash of n1 after a kill", "segment 7 is missing"]);
+        assert_has(&page, &["last error", "--scenario"]);
     }
     let scenario = project.read(findings.join("1.toml"));
     assert_has(&scenario, &["adapter = \"adapter.toml\""]);

@@ -20,7 +20,7 @@ pub(crate) fn tests() -> Vec<Test> {
             forgetful_redis,
         ),
         Test::ci(
-            "a_nats_that_does_not_recover_is_asked_for_its_reason",
+            "a_nats_that_has_disabled_jetstream_is_restarted",
             &[Simulation, Nats],
             nats_with_a_full_disk,
         ),
@@ -70,6 +70,7 @@ fn nats_with_a_full_disk() {
     let options = "--system=nats --world=sealed --nodes=3 --workload=set --rate=20 --seed=1 \
                    --time-limit=6s --recovery-limit=10s --faults=none --step";
     let arguments = Vec::from_iter(options.split(' ').chain(["1s for 3s: disk-full n3"]));
-    let ended = TestFolder::new().expect_run(3, &arguments);
-    assert!(ended.stdout.contains("n3 does not serve (JetStream not enabled"), "{}", ended.stdout);
+    let ended = TestFolder::new().expect_run(0, &arguments);
+    let remedy = "n3 is restarted, as its documentation prescribes: JetStream not enabled";
+    assert!(ended.stderr.contains(remedy), "{}", ended.stderr);
 }

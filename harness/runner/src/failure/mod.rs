@@ -91,6 +91,10 @@ pub struct Failure {
     pub signature: Signature,
     /// The node that failed, or gave the wrong answer.
     pub node: Option<NodeId>,
+    /// All nodes that had this failure, in the order of their failures as far as that is known. Empty if only
+    /// `node` had it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub all_nodes: Vec<NodeId>,
     /// When the failure showed, in nanoseconds since the run began: the interval of the operations
     /// that prove it, or the instant of a crash. The cause may lie outside of this interval.
     pub span: Option<Range<u64>>,
@@ -135,6 +139,7 @@ impl Failure {
         Failure {
             signature,
             node,
+            all_nodes: Vec::new(),
             span: None,
             check,
             log_offset: None,
@@ -153,6 +158,8 @@ impl Failure {
     pub(crate) fn add_repetition(&mut self, other: Failure) {
         let is_first_of_last_process =
             self.is_first_of_last_process || other.is_first_of_last_process;
+        let mut nodes = self.nodes();
+        nodes.extend(other.nodes().into_iter().filter(|node| !self.nodes().contains(node)));
         let exit = self.exit.clone().or_else(|| other.exit.clone());
         let stack = self.stack.clone().or_else(|| other.stack.clone());
         if other.caused_by.is_empty() && !self.caused_by.is_empty() {
@@ -165,6 +172,12 @@ impl Failure {
         self.is_first_of_last_process = is_first_of_last_process;
         self.exit = exit;
         self.stack = stack;
+        self.all_nodes = if nodes.len() > 1 { nodes } else { Vec::new() };
+    }
+
+    /// The nodes that had this failure.
+    pub fn nodes(&self) -> Vec<NodeId> {
+        if self.all_nodes.is_empty() { Vec::from_iter(self.node) } else { self.all_nodes.clone() }
     }
 
     /// The signal or status with which the failed process ended, if it did.

@@ -118,7 +118,18 @@ const ANOMALIES: &[(&str, &str)] = &[
 /// of its run.
 pub fn of(failure: &Failure, faults: &[FaultRecord]) -> String {
     let node = |preposition: &str| {
-        failure.node.map(|node| format!(" {preposition} {node}")).unwrap_or_default()
+        // The example of wrong data is about one node, and the others may have answered correctly.
+        let nodes = if failure.signature.is_wrong_data() {
+            Vec::from_iter(failure.node)
+        } else {
+            failure.nodes()
+        };
+        let names = Vec::from_iter(nodes.iter().map(ToString::to_string));
+        if names.is_empty() {
+            String::new()
+        } else {
+            format!(" {preposition} {}", words::join_with_and(&names))
+        }
     };
     let signature = &failure.signature;
     let place = place(failure).map(|place| format!(" in {place}")).unwrap_or_default();
@@ -198,7 +209,16 @@ fn fault_phrase(failure: &Failure, faults: &[FaultRecord]) -> String {
         .check
         == RECOVERY)
         .then_some(u64::MAX));
-    let begun = Vec::from_iter(faults.iter().filter(|fault| fault.installed_time.is_some()));
+    let mut begun = Vec::from_iter(faults.iter().filter(|fault| fault.installed_time.is_some()));
+    if let Some(crash) =
+        failure.span.as_ref().filter(|_| failure.signature.check == CRASH && !begun.is_empty())
+    {
+        // A fault may take effect before that is confirmed.
+        begun.retain(|fault| fault.installed_time.min(Some(fault.planned_time)) <= Some(crash.end));
+        if begun.is_empty() {
+            return " before any fault".to_owned();
+        }
+    }
     let earlier = Vec::from_iter(begun.iter().copied().filter(|fault| fault.installed_time <= end));
     let stale = failure.wrong_operation().filter(|_| failure.signature.is_stale_read());
     let active = Vec::from_iter(begun.iter().copied().filter(|fault| {
@@ -311,6 +331,28 @@ mod tests {
         let of_child = "ended = 'SIGBUS', name = 'worker'";
         assert_eq!(title(of_child, Some("flush")), "SIGBUS in flush: crash of worker on n1");
         assert_eq!(title("ended = 'SIGSEGV'", None), "SIGSEGV: crash of n1");
+    }
+
+    #[test]
+    fn a_title_names_every_crashed_node_and_no_later_fault() {
+        let crash = |node, time| Failure {
+            span: Some(time..time),
+            ..Failure::new(
+                Signature::example("check = 'crash', message = 'x'"),
+                Some(record::NodeId(node)),
+                String::new(),
+            )
+        };
+        let fault = |kind, time| FaultRecord {
+            planned_time: time,
+            installed_time: Some(time),
+            ..fixtures::fault(kind, record::FaultOutcome::Installed)
+        };
+        let faults = [fault("kill", 5), fault("pause", 9)];
+        assert_eq!(of(&crash(1, 2), &faults), "x: crash of n1 before any fault");
+        let mut first = crash(2, 6);
+        [3, 2, 1].into_iter().for_each(|node| first.add_repetition(crash(node, 7)));
+        assert_eq!(of(&first, &faults), "x: crash of n2, n3 and n1 after a kill");
     }
 
     #[test]

@@ -52,6 +52,7 @@ use self::running_cluster::Tenancy;
 use crate::command::{ClientPrograms, shortened};
 use crate::own_load::TestCommands;
 use crate::service::{CRASH_STATUSES, StopFaults};
+use crate::start_script::StartScript;
 use crate::{
     Adapter, Admin, BackgroundClients, BoxFuture, Client, ClockReading, CommandCall, FaultCommand,
     LogRules, NodeContext, NodeStatus, Nodes, OwnFault, ReplicaState, System, SystemOptions,
@@ -197,7 +198,19 @@ impl Nodes for AdaptedSystem {
             let init = &self.adapter.cluster.init;
             if !init.is_empty() && !self.is_initialized.load(Ordering::Relaxed) {
                 let timeout = self.adapter.node.start_timeout.unwrap_or(INIT_TIMEOUT);
+                let mut script = StartScript::default();
+                script
+                    .command(&[], &scope.render_command("cluster.init", init).unwrap_or_default());
                 let output = self.commands.run(scope, "cluster.init", init, timeout).await?;
+                if let Some(run) =
+                    self.commands.options.folder.as_ref().filter(|_| self.adapter.compose.is_none())
+                {
+                    script.append_to(
+                        &run.join("nodes/n1"),
+                        "Once all nodes run",
+                        self.adapter.folder(),
+                    );
+                }
                 self.wire.set_init_output(&output);
                 self.is_initialized.store(true, Ordering::Relaxed);
             }

@@ -488,7 +488,11 @@ impl Adapter {
             let (_, text) = all.find(|(names, _)| names.split(' ').any(|it| it == name))?;
             Some(if name == "all" { text.clone() } else { format!("{name}: {text}") })
         };
-        ["all"].into_iter().chain(workloads).filter_map(about).collect()
+        let mut all = Vec::from_iter(["all"].into_iter().chain(workloads).filter_map(about));
+        if all.is_empty() && !self.client.run.is_empty() {
+            all.push("A client program turns each operation into requests of the system. Attach that program to this report, or describe the requests in the adapter file's `[requests]`.".to_owned());
+        }
+        all
     }
 
     /// The names and values in `[options]`.

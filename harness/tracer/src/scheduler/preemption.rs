@@ -16,8 +16,9 @@ use crate::tracer::tables::{Id, State, Wait};
 use crate::tracer::world::World;
 use crate::{Spin, WorldError};
 
-/// The default of [`Setup::computation_limit`](crate::Setup::computation_limit).
-const LIMIT: Duration = Duration::from_secs(5);
+/// The default of [`Setup::computation_limit`](crate::Setup::computation_limit). A loop must count as endless before
+/// a search aborts its run as a hang, which it does after 10 CPU seconds.
+const LIMIT: Duration = Duration::from_secs(4);
 /// After the first preemption there is no repetition to protect, and the limit is divided by this.
 const SLICES: u32 = 50;
 /// During the final stop of the nodes, the limit is divided by this.
@@ -59,6 +60,11 @@ impl Preemptions {
 
     pub(crate) fn note_call(&mut self, id: Id) {
         self.loops.remove(&id);
+    }
+
+    /// The preempted thread that has computed longest since its last system call.
+    pub(super) fn longest_loop(&self) -> Option<Id> {
+        self.loops.iter().max_by_key(|(_, it)| it.computed).map(|(id, _)| *id)
     }
 
     fn is_endless(&self, id: Id) -> bool {

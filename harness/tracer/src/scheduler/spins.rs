@@ -21,13 +21,15 @@ impl World {
     /// the time that the node has reached.
     pub(crate) fn spin_behind(&mut self, error: &WorldError) -> Option<Spin> {
         let shares = self.time_shares.as_ref()?;
-        let Runner { node, thread } = match *error {
-            WorldError::Spins { thread, .. } if !self.is_blocked(thread) => {
-                Runner { node: self.threads.get(&thread)?.node, thread }
-            }
-            WorldError::Trace(_) if check_abort().is_err() => shares.dominant_thread(real_time())?,
-            _ => return None,
-        };
+        let runner = |thread| Some(Runner { node: self.threads.get(&thread)?.node, thread });
+        let Runner { node, thread } =
+            match *error {
+                WorldError::Spins { thread, .. } if !self.is_blocked(thread) => runner(thread)?,
+                WorldError::Trace(_) if check_abort().is_err() => shares
+                    .dominant_thread(real_time())
+                    .or_else(|| runner(self.preemptions.longest_loop()?))?,
+                _ => return None,
+            };
         if node == 0 {
             return None;
         }

@@ -240,6 +240,8 @@ fn of_nodes(folder: &Path, results: &Results) -> Vec<Failure> {
                 own.find(|line| node_logs::finding_quotes_line(failure.sentence(), &line.text));
             failure.span = quoted.map(|line| line.time..line.time);
         }
+        // Of the same crash on several nodes, the first is the example.
+        all.sort_by_key(|failure| failure.span.as_ref().map_or(u64::MAX, |span| span.start));
     }
     all
 }

@@ -3,6 +3,7 @@
 
 use std::time::{Duration, Instant};
 
+use platform::output;
 use report::checklist::EXPIRY;
 
 use crate::run::load::runner::{Dispatcher, RunnerError};
@@ -26,8 +27,9 @@ pub(super) async fn outlast_lease(
     let spec = &options.spec;
     let is_wanted =
         spec.control.is_none() && !spec.rate_probe && spec.waivers().all(|name| name != EXPIRY);
-    if !is_wanted || dispatcher.unfinished_until().is_none() {
-        return Ok(());
+    let Some(first) = dispatcher.unfinished_until().filter(|_| is_wanted) else { return Ok(()) };
+    if first > began.elapsed() {
+        output::note("the load has ended, and a client still waits for its lease to run out");
     }
     let wait_max = if spec.is_simulated() { SIMULATED_WAIT_MAX } else { REAL_WAIT_MAX };
     let deadline = (began.elapsed() + wait_max).min(spec.stop_at.unwrap_or(Duration::MAX));
