@@ -98,7 +98,9 @@ pub fn lost_paths(faults: &[FaultRecord], node: Option<&str>) -> BTreeSet<String
         path.split(" (size ").next().map(str::to_owned)
     };
     let of_loss = |loss: &DiskLoss| {
-        let all = Vec::from_iter(loss.names.iter().filter_map(path));
+        let mut all = Vec::from_iter(loss.names.iter().filter_map(path));
+        // Nobody misses a file that was going to be removed anyway.
+        all.retain(|path| !loss.names.contains(&format!("the removal of {path}")));
         let is_inside =
             |inner: &str| all.iter().any(|outer| inner.starts_with(&format!("{outer}/")));
         Vec::from_iter(all.iter().filter(|path| !is_inside(path)).cloned())
@@ -199,6 +201,7 @@ mod tests {
             "the creation of data/member/wal/0.wal (size 64)",
             "the rename of data/a.tmp to data/a",
             "the removal of data/old",
+            "the creation of data/old",
             "the creation of data/member",
         ];
         assert_eq!(Vec::from_iter(lost_paths(&[losing(&names)], None)), ["data/a", "data/member"]);

@@ -178,10 +178,9 @@ impl Finding {
         files
     }
 
-    /// The bug with the same symptom that the adapter file lists for the tested version.
+    /// The known bug of the tested version that has the symptom of the smallest run, or of the example.
     pub(crate) fn known_as(&self) -> Option<&Label> {
-        let mut runs = [&self.smallest].into_iter().chain(&self.occurrences);
-        runs.find_map(|it| it.primary().known_as.as_ref())
+        [&self.smallest, &self.example].into_iter().find_map(|it| it.primary().known_as.as_ref())
     }
 
     /// For example `same symptom as the known bug “A watch skips changes”: LINK`.

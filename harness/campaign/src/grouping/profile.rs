@@ -30,6 +30,8 @@ pub(crate) struct Profile {
     pub(super) needs: Option<FaultsAndSettings>,
     /// The function of a crash whose signature has only a signal.
     function: Option<String>,
+    /// The link of the known bug whose symptom the failure has.
+    known_as: Option<String>,
     /// Each pair of an unusual option that the failure needs and a file that its run has lost.
     option_and_loss: BTreeSet<(String, String)>,
 }
@@ -39,7 +41,9 @@ impl Profile {
         let trigger = explanation.and_then(|it| it.trigger.as_ref());
         let smaller = explanation.and_then(|it| it.smaller_run.as_ref()?.failures.first());
         let lost = &smaller.unwrap_or(occurrence.primary()).lost_files;
-        let options = explanation.iter().flat_map(|it| &it.needed_options);
+        let isolated =
+            trigger.iter().flat_map(|it| &it.needs.settings).filter(|it| it.starts_with("--"));
+        let options = explanation.iter().flat_map(|it| &it.needed_options).chain(isolated);
         let pairs =
             options.flat_map(|it| lost.iter().map(|file| (it.clone(), without_numbers(file))));
         let primary = occurrence.primary().signature.clone();
@@ -51,6 +55,7 @@ impl Profile {
             failures: occurrence.signatures().cloned().collect(),
             fault_sets: [occurrence.possible_causes().faults].into(),
             needs: None,
+            known_as: occurrence.primary().known_as.as_ref().map(|it| it.issue.clone()),
             function: occurrence.primary().function.clone(),
             option_and_loss: pairs.collect(),
         };
@@ -63,6 +68,7 @@ impl Profile {
     pub(super) fn add(&mut self, other: Profile) {
         self.primaries.extend(other.primaries);
         self.failures.extend(other.failures);
+        self.known_as = self.known_as.take().or(other.known_as);
         self.function = self.function.take().or(other.function);
         self.option_and_loss.extend(other.option_and_loss);
         self.fault_sets.extend(other.fault_sets);
@@ -113,6 +119,9 @@ impl Profile {
         }
         if !self.has_system_of(other) {
             return false;
+        }
+        if self.known_as.is_some() && self.known_as == other.known_as {
+            return true;
         }
         // One lost file has many symptoms: a crash if one node loses it, and lost data if all do.
         if !self.option_and_loss.is_disjoint(&other.option_and_loss) {

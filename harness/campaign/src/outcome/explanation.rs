@@ -22,7 +22,7 @@ pub struct Explanation {
     pub trigger: Option<Trigger>,
     /// Whether the failure occurred under the disk model posix, and not under ext4.
     pub(crate) needs_posix: bool,
-    /// The unusual options of the run, such as `--first-start=unsynced`, without which its scenario passed.
+    /// The options of the disks, such as `--first-start=unsynced`, without which the scenario passed with several seeds.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) needed_options: BTreeSet<String>,
     /// The smallest known run with the same failure, which is that run's only listed failure.

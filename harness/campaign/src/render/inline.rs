@@ -4,11 +4,10 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 
-/// Code between backticks, or the address of a web page without the punctuation after it. Code has no `|`,
-/// which would end a cell of a Markdown table.
+/// Code between backticks, or the address of a web page without the punctuation after it.
 static MARKED: LazyLock<Regex> = LazyLock::new(|| {
     let of_address = r#"[[:graph:]&&[^<>`|\\"]]"#;
-    let pattern = format!(r"`[^`|\p{{Cc}}]+`|https?://{of_address}*[{of_address}&&[^):;,.']]");
+    let pattern = format!(r"`[^`\p{{Cc}}]+`|https?://{of_address}*[{of_address}&&[^):;,.']]");
     Regex::new(&pattern).expect("the pattern is valid")
 });
 

@@ -28,7 +28,7 @@ impl JobSummary {
     }
 
     pub(crate) fn paragraph(&mut self, text: &str) {
-        self.0 += &format!("{}\n\n", escaped(text));
+        self.0 += &format!("{}\n\n", sentence(text));
     }
 
     pub(crate) fn heading(&mut self, text: &str) {
@@ -57,7 +57,7 @@ impl JobSummary {
 
     pub(crate) fn numbered(&mut self, lines: &[String]) {
         self.0.extend(
-            (1..).zip(lines).map(|(number, line)| format!("{number}. {}\n", escaped(line))),
+            (1..).zip(lines).map(|(number, line)| format!("{number}. {}\n", sentence(line))),
         );
         self.0.push('\n');
     }
@@ -104,11 +104,22 @@ fn block(text: &str) -> String {
 /// URLs become autolinks (`<https://...>`) instead of being escaped, because GitHub would include
 /// the backslashes in the link.
 pub(crate) fn escaped(text: &str) -> String {
+    // In a table, a `|` ends its cell even within code.
+    line(text, |code| !code.contains('|'))
+}
+
+/// Like [`escaped`], for text outside of tables.
+fn sentence(text: &str) -> String {
+    line(text, |_| true)
+}
+
+fn line(text: &str, is_safe_code: fn(&str) -> bool) -> String {
     let text = words::shorten(text.trim(), CHARACTERS_MAX);
     let mut line = String::new();
     for part in parts(&text) {
         line += &match part {
             Part::Text(text) => without_markup(text, line.is_empty()),
+            Part::Code(code) if !is_safe_code(code) => without_markup(&format!("`{code}`"), false),
             // A backtick beside another would change where the code ends.
             Part::Code(code) if line.ends_with('`') => format!(" `{code}`"),
             Part::Code(code) => format!("`{code}`"),
@@ -150,6 +161,7 @@ mod tests {
 
     #[test]
     fn a_link_stays_whole() {
+        assert_eq!([escaped("`a|b`"), sentence("`a|b`")], ["\\`a\\|b\\`", "`a|b`"]);
         assert_eq!(escaped("http://a:1|b"), "<http://a:1>\\|b");
         assert_eq!(
             escaped("a_b (https://a.example/my_db#1): http://b><i>"),

@@ -31,13 +31,16 @@ pub use self::variations::ExperimentSpace;
 pub(crate) use self::variations::in_real_world;
 use self::variations::{RunVariant, Variations};
 use crate::acceptance::Accepted;
+use crate::explain::kept_test::faults_of;
 use crate::explain::oracle::{Oracle, OracleAnswer};
 
 /// Number of seeds with which a variant is tried before it counts as passing.
 const TRIES: usize = 3;
 /// Maximum number of seeds with which the smallest variant is tried in order to see it fail twice.
 const SEEDS_MAX: usize = 8;
-/// The options that matter only if a disk loses data.
+/// The faults in which a disk loses data, and (below) the options that matter only then.
+const DISK_CLASSES: [FaultClass; 3] =
+    [FaultClass::PowerLoss, FaultClass::DiskFull, FaultClass::DiskError];
 const DISK_OPTIONS: [&str; 2] = ["--disk-model", "--first-start"];
 
 /// The experiment that an [`Isolation`] needs next. [`Isolation::spec`] gives the options of its
@@ -73,8 +76,10 @@ pub struct Isolation {
     smaller: VecDeque<RunSpec>,
     /// The folders of the failed runs that a smaller run has replaced.
     replaced: Vec<PathBuf>,
-    /// The unusual options that were put back to their usual value once, and the outcomes of those runs.
-    put_back: BTreeMap<String, ExperimentOutcome>,
+    /// The outcomes of the runs in which an unusual option had its usual value.
+    put_back: BTreeMap<String, Vec<ExperimentOutcome>>,
+    /// Whether a disk may have lost data that the failure depends on.
+    may_need_disk: bool,
 }
 
 impl Isolation {
@@ -91,7 +96,14 @@ impl Isolation {
             faults: evidence::of_run(run)?.conditions.had.faults,
         };
         let oracle = Oracle::new(vec![failure.signature.in_any_workload()], FaultEffects::Required);
-        Ok(Isolation { smaller, ..Isolation::of(oracle, variations, first) })
+        // A node crashes because of its own disk, but wrong data may come from any.
+        let crashed = failure.node.filter(|_| failure.signature.check == CRASH);
+        let may_need_disk = faults_of(run)?.iter().any(|fault| {
+            fault.installed_time.is_some()
+                && FaultClass::of(&fault.kind).is_some_and(|class| DISK_CLASSES.contains(&class))
+                && crashed.is_none_or(|node| fault.targets.contains(&node))
+        });
+        Ok(Isolation { smaller, may_need_disk, ..Isolation::of(oracle, variations, first) })
     }
 
     fn of(oracle: Oracle, variations: Variations, first: FailedExperiment) -> Isolation {
@@ -100,7 +112,7 @@ impl Isolation {
             vec![ExperimentOutcome::Failed(first)],
         )]);
         let (smaller, replaced, put_back) = Default::default();
-        Isolation { oracle, variations, attempts, smaller, replaced, put_back }
+        Isolation { oracle, variations, attempts, smaller, replaced, put_back, may_need_disk: true }
     }
 
     /// The options of the run for the experiment that [`Isolation::trigger`] asked for.
@@ -207,7 +219,9 @@ impl Isolation {
         let option = self.next_to_put_back().filter(|(_, next)| *next == variant);
         let proposal = self.smaller.pop_front_if(|_| option.is_none());
         let is_simpler = proposal.is_some() || option.is_some();
-        self.put_back.extend(option.map(|(option, _)| (option, attempt.clone())));
+        if let Some((option, _)) = option {
+            self.put_back.entry(option).or_default().push(attempt.clone());
+        }
         if let Some(next) =
             attempt.failed().filter(|_| is_simpler).and_then(|it| self.restart_from(&it.folder))
         {
@@ -230,24 +244,30 @@ impl Isolation {
         Some(Isolation { replaced, put_back: self.put_back.clone(), ..next })
     }
 
-    fn next_to_put_back(&self) -> Option<(String, RunVariant)> {
-        let mut all = self.variations.with_usual_options().into_iter();
-        all.find(|(option, _)| !self.put_back.contains_key(option))
+    fn may_need(&self, option: &str) -> bool {
+        self.may_need_disk && DISK_OPTIONS.contains(&FaultsAndSettings::name_of(option))
     }
 
-    /// The unusual options with whose usual value the scenario has passed, and never failed.
+    /// The unusual option to try next with its usual value. Each gets one run, which may simplify the scenario. Any
+    /// option changes the timing, so one pass proves nothing, and an option that may be needed gets [`TRIES`] runs.
+    fn next_to_put_back(&self) -> Option<(String, RunVariant)> {
+        let outcomes = |option: &str| self.put_back.get(option).map_or(&[][..], Vec::as_slice);
+        let mut open = self.variations.with_usual_options();
+        open.retain(|(option, _)| {
+            outcomes(option).len() < if self.may_need(option) { TRIES } else { 1 }
+                && outcomes(option).iter().all(|it| it.failed().is_none())
+        });
+        open.into_iter().min_by_key(|(option, _)| !self.may_need(option))
+    }
+
+    /// The options of the disks with whose usual value the scenario has passed in every try.
     pub(crate) fn needed_options(&self) -> BTreeSet<String> {
-        let faults = self.variations.unchanged_variant().faults;
-        let meets_disk = faults.iter().any(|class| *class >= FaultClass::PowerLoss);
-        let is_needed = |(option, usual): &(String, RunVariant)| {
-            let tried = self.attempts.iter().filter(|(it, _)| it.setting == usual.setting);
-            let is_of_disk = DISK_OPTIONS.contains(&FaultsAndSettings::name_of(option));
-            self.put_back.get(option) == Some(&ExperimentOutcome::Passed)
-                && tried.flat_map(|(_, outcomes)| outcomes).all(|it| it.failed().is_none())
-                && (meets_disk || !is_of_disk)
+        let is_needed = |option: &String| {
+            let passes = self.put_back.get(option).into_iter().flatten();
+            self.may_need(option)
+                && passes.filter(|it| **it == ExperimentOutcome::Passed).count() == TRIES
         };
-        let all = self.variations.with_usual_options().into_iter();
-        all.filter(is_needed).map(|(option, _)| option).collect()
+        self.variations.with_usual_options().into_iter().map(|it| it.0).filter(is_needed).collect()
     }
 
     /// The folders of all runs that showed the failure, including the original run.

@@ -139,10 +139,14 @@ fn with_unusual_options() -> Isolation {
 fn the_first_experiments_put_back_the_usual_options_for_all_findings_of_a_run() {
     let (mut own, mut other) = (with_unusual_options(), with_unusual_options());
     let (passed, accepted) = (Evidence::example(&[], &[]), Accepted::default());
-    for option in ["disk-model", "first-start"] {
+    for option in [["disk-model"; TRIES], ["first-start"; TRIES]].concat() {
+        assert!(
+            own.needed_options().iter().all(|it| !it.contains(option)),
+            "one pass proves nothing"
+        );
         let next = own.trigger().unwrap_err();
         let spec = own.spec(&next);
-        assert_eq!(spec.differences(&own.variations.spec), [option]);
+        assert_eq!(spec.clone().seed(0).differences(&own.variations.spec), [option]);
         own.record(next, &passed, None, &accepted);
         other.adopt(&spec, &passed, None, &accepted);
     }

@@ -455,6 +455,9 @@ impl BugReport<'_> {
         if scenario.options.get("adapter").is_some() {
             text += " It needs the system's adapter file; if that has moved, pass --adapter FILE.";
         }
+        if scenario.options.get("programs").is_some() {
+            text += " Pass --programs FOLDER with the executables of this version.";
+        }
         let file = format!("{}.toml", self.number);
         let leave_out = if self.finding.can_be_accepted() { "" } else { " --leave-out TRIGGER" };
         text += &format!(" `accept {file} --issue LINK{leave_out}` keeps it from failing CI, ");
@@ -506,24 +509,24 @@ impl BugReport<'_> {
             .collect()
     }
 
-    /// Says which of the search's unusual options the failure needs, and which files its run has lost.
+    /// Says which options of the disks the failure needs, and which files its run has lost under them.
     fn needed_options(&self) -> Option<String> {
-        let options =
-            Vec::from_iter(self.finding.needed_options().iter().map(|it| format!("`{it}`")));
-        let lost = self.finding.lost_files().into_iter().take(LOST_FILES_MAX);
-        let lost = Vec::from_iter(lost.map(|file| format!("`{file}`")));
+        let code = |text: &str| format!("`{text}`");
+        let options = Vec::from_iter(self.finding.needed_options().iter().map(|it| code(it)));
+        let lost =
+            Vec::from_iter(self.finding.lost_files().into_iter().take(LOST_FILES_MAX).map(code));
         let each = if options.len() > 1 { "each of " } else { "" };
-        let mut text = format!(
-            "The scenario passed when it ran without {each}{}.",
-            words::join_with_and(&options)
-        );
-        if !lost.is_empty() {
-            text += &format!(
-                " A power loss took all or part of {}, which no sync had made durable.",
-                words::join_with_and(&lost)
-            );
-        }
-        (!options.is_empty()).then_some(text)
+        let needs = (!options.is_empty()).then(|| {
+            format!(
+                "The scenario passed with three seeds when it ran without {each}{}.",
+                words::join_with_and(&options)
+            )
+        });
+        let has_posix = self.finding.common_settings().contains("--disk-model=posix");
+        let lost = (!lost.is_empty() && (has_posix || needs.is_some())).then(|| {
+            format!("Before the failure, a power loss took all or part of {}, which no sync had made durable.", words::join_with_and(&lost))
+        });
+        needs.into_iter().chain(lost).reduce(|first, second| format!("{first} {second}"))
     }
 
     /// The last fault that fired at an event of a node, such as a sync, with the node's stack at that time.

@@ -166,12 +166,18 @@ fn beginning_and_end(fault: &FaultRecord, until: u64) -> Vec<(u64, String)> {
     let begin = fault
         .installed_time
         .map(|time| (time, format!("inject `{name}`{}.", evidence.unwrap_or_default())));
+    let targets = Vec::from_iter(fault.targets.iter().map(ToString::to_string));
+    let nodes = if targets.is_empty() {
+        String::new()
+    } else {
+        format!(" of {}", words::join_with_and(&targets))
+    };
     let forgets = fault_kind(&fault.kind).is_ok_and(|kind| kind.forgets);
     let heal = if forgets { ": the nodes that are down start again" } else { "" };
     let end = fault
         .healed_time
         .filter(|time| *time <= until)
-        .map(|time| (time, format!("end `{name}`{heal}.")));
+        .map(|time| (time, format!("end the `{}`{nodes}{heal}.", fault.kind)));
     begin.into_iter().chain(end).collect()
 }
 
