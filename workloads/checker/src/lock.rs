@@ -195,8 +195,16 @@ fn action(operation: &Operation) -> Result<Action, UnsuitableOperation> {
                 Outcome::Ok => &operation.result,
                 Outcome::Fail | Outcome::Info => &Value::Null,
             };
+            // A renewal is no new grant, and may repeat the holder's token.
             let token = result.as_i64().or_else(|| result.get("token")?.as_i64());
-            let lease = result.get("lease-ms").and_then(Value::as_u64);
+            let token = token.filter(|_| operation.invoked.get("lease").is_none());
+            let is_misspelt = ["lease_ms", "leaseMs"].iter().any(|name| result.get(name).is_some());
+            let lease = match result.get("lease-ms").filter(|lease| !lease.is_null()) {
+                None if !is_misspelt => None,
+                lease => Some(lease.and_then(Value::as_u64).ok_or_else(|| {
+                    unsuitable("acquire with a whole number of milliseconds as `lease-ms`")
+                })?),
+            };
             Ok(Action::Acquire { token, lease: lease.map(|it| it.saturating_mul(1_000_000)) })
         }
         "release" => Ok(Action::Release),
@@ -441,6 +449,21 @@ mod tests {
     }
 
     #[test]
+    fn a_lease_that_cannot_be_read_is_refused() {
+        for result in [
+            r#"{"lease-ms":0.5}"#,
+            r#"{"lease-ms":"5"}"#,
+            r#"{"lease-ms":-1}"#,
+            r#"{"lease_ms":5}"#,
+        ] {
+            let history = crate::script::parse_script(&format!("0 acquire -> {result}"));
+            let check =
+                check_exclusion(&history, &Default::default(), &crate::linearizable::Unlimited);
+            assert!(check.is_err(), "{result}");
+        }
+    }
+
+    #[test]
     fn the_late_release_is_shown() {
         let check = check_script(check_exclusion, "0 acquire ; 1 acquire ; 0 release");
         expect_test::expect![[r#"
@@ -490,6 +513,8 @@ mod tests {
             ["token-not-growing"]
         );
         assert_eq!(anomaly_kinds(&fenced("0 acquire -> 1 ; 1 acquire -> 1")), ["token-reused"]);
+        let renewed = r#"0 acquire -> 1 ; 0 acquire {"lease":5} -> 1 ; 1 acquire -> 2"#;
+        assert_eq!(fenced(renewed).verdict, Verdict::Valid);
         // Concurrent operations may have any order.
         assert_eq!(fenced("0 acquire -> 2 | 1 acquire -> 1").verdict, Verdict::Valid);
         assert_proves_nothing(check_fencing, "0 acquire -> 2 ; 1 acquire -> 1 ?");

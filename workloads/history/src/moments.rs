@@ -26,7 +26,7 @@ pub fn text(moment: u64, digits: usize) -> String {
 pub fn duration(ns: u64) -> String {
     const UNITS: [(&str, f64); 4] = [("ns", 1.0), ("µs", 1e3), ("ms", 1e6), ("s", 1e9)];
     if ns >= 120_000_000_000 {
-        let seconds = (ns + 500_000_000) / 1_000_000_000;
+        let seconds = ns.saturating_add(500_000_000) / 1_000_000_000;
         return format!("{} min {:02} s", seconds / 60, seconds % 60);
     }
     let (unit, scale) =

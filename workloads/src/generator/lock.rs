@@ -319,13 +319,16 @@ fn release((key, given): Grant) -> Invocation {
 
 impl Generator for LockGenerator {
     fn next(&mut self, worker: usize) -> Invocation {
-        let Client { holds, held, .. } = &self.clients[worker];
+        let Client { holds, held, failures, .. } = &self.clients[worker];
+        let stage = self.pauses.iter().find(|it| it.holder == worker).map(|pause| pause.stage);
+        let protects = match stage {
+            // A run may have only one late holder, so the first one tries both of its operations.
+            Some(Stage::Awake { has_successor: true }) if !self.has_outlived_lease => true,
+            Some(Stage::Awake { .. }) if *failures > 0 => false,
+            _ => self.keeps_lock(worker) || self.rng.random(),
+        };
         match (holds.clone(), held.clone()) {
-            (Some(grant), _)
-                if self.may_protect && (self.keeps_lock(worker) || self.rng.random()) =>
-            {
-                self.protect(grant)
-            }
+            (Some(grant), _) if self.may_protect && protects => self.protect(grant),
             (Some(grant), _) => release(grant),
             (None, Some(grant))
                 if self.protection == Protection::Token

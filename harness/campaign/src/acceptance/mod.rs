@@ -425,7 +425,8 @@ pub fn documented(adapter_file: &Adapter) -> Result<Vec<Entry>, BadUsage> {
     }
     let read = |table: &toml::Table| {
         let mut table = table.clone();
-        if table.remove(remedies::FIELD).is_some_and(|it| it.as_str() != Some(remedies::RESTART)) {
+        let remedy = table.remove(remedies::FIELD);
+        if remedy.as_ref().is_some_and(|it| it.as_str() != Some(remedies::RESTART)) {
             return Err(format!("`{}` must be \"{}\"", remedies::FIELD, remedies::RESTART));
         }
         let entry: Entry = table.try_into().map_err(|error: toml::de::Error| error.to_string())?;
@@ -443,7 +444,12 @@ pub fn documented(adapter_file: &Adapter) -> Result<Vec<Entry>, BadUsage> {
         }
         let entry = Entry {
             system: adapter_file.name().to_owned(),
-            title: format!("Documented: {}", entry.title),
+            // A run whose restart has helped has no such failure.
+            title: format!(
+                "Documented{}: {}",
+                remedy.map_or("", |_| ", and not cured by a restart"),
+                entry.title
+            ),
             is_documented: true,
             ..entry
         };

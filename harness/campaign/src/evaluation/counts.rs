@@ -238,9 +238,11 @@ pub(super) fn sum<'a>(
         match run.purpose {
             RunPurpose::Case(_) | RunPurpose::Generated => {
                 counts.add_run(run, &status);
-                // A run that the budget cut short before it tested anything is no failed attempt.
-                let is_void = run.was_cut_short
-                    && (status.is_error() || matches!(status, RunStatus::NothingTested(_)));
+                // A run that the budget cut short before it tested anything is no failed attempt. A suite reports
+                // such a case as not run, but a search has counted the run's workloads as tried.
+                let is_untested =
+                    run.case().is_some() && matches!(status, RunStatus::NothingTested(_));
+                let is_void = run.was_cut_short && (status.is_error() || is_untested);
                 if !is_void {
                     counts.add_to_cases(run, occurrences, is_current);
                 }

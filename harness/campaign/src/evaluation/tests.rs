@@ -207,3 +207,15 @@ fn a_limit_is_checked_once_any_run_has_checked_it() {
     });
     assert_eq!(code(&campaign(runs)), 0);
 }
+
+#[test]
+fn a_workload_of_a_search_is_untested_if_the_budget_cut_its_only_run_short() {
+    let generated = |workload: &str, mut run: RunOutcome| {
+        run.evidence.conditions.workloads = [workload.to_owned()].into();
+        RunOutcome { purpose: RunPurpose::Generated, was_cut_short: true, ..run }
+    };
+    let cut =
+        |workload| generated(workload, inconclusive(InconclusiveKind::NothingTested, "expiry"));
+    let code = |workload| code(&campaign([generated("lock", run(&[])), cut(workload)]));
+    assert_eq!(["lock", "lease"].map(code), [0, 2]);
+}

@@ -178,9 +178,10 @@ impl Finding {
         files
     }
 
-    /// The known bug of the tested version that has the symptom of the smallest run, or of the example.
+    /// The known bug of the tested version that has the symptom of the smallest run. A larger run may have had
+    /// the bug's faults only by chance.
     pub(crate) fn known_as(&self) -> Option<&Label> {
-        [&self.smallest, &self.example].into_iter().find_map(|it| it.primary().known_as.as_ref())
+        self.smallest.primary().known_as.as_ref()
     }
 
     /// For example `same symptom as the known bug “A watch skips changes”: LINK`.

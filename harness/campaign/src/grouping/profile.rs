@@ -40,7 +40,8 @@ impl Profile {
     pub(super) fn new(occurrence: &Occurrence, explanation: Option<&Explanation>) -> Profile {
         let trigger = explanation.and_then(|it| it.trigger.as_ref());
         let smaller = explanation.and_then(|it| it.smaller_run.as_ref()?.failures.first());
-        let lost = &smaller.unwrap_or(occurrence.primary()).lost_files;
+        let smallest = smaller.unwrap_or(occurrence.primary());
+        let lost = &smallest.lost_files;
         let isolated =
             trigger.iter().flat_map(|it| &it.needs.settings).filter(|it| it.starts_with("--"));
         let options = explanation.iter().flat_map(|it| &it.needed_options).chain(isolated);
@@ -55,7 +56,7 @@ impl Profile {
             failures: occurrence.signatures().cloned().collect(),
             fault_sets: [occurrence.possible_causes().faults].into(),
             needs: None,
-            known_as: occurrence.primary().known_as.as_ref().map(|it| it.issue.clone()),
+            known_as: smallest.known_as.as_ref().map(|it| it.issue.clone()),
             function: occurrence.primary().function.clone(),
             option_and_loss: pairs.collect(),
         };

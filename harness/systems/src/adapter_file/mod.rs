@@ -10,6 +10,7 @@
 //! `'static` like those of the built-in tables, so reading one leaks a few hundred bytes.
 
 mod agreement_rule;
+mod bug_reports;
 pub(crate) mod compose;
 pub(crate) mod containers;
 mod field_check;
@@ -258,6 +259,7 @@ impl Adapter {
         let inherited = self.inherit_compose_file()?;
         self.facts.services = self.read_services(inherited)?;
         field_check::check(self)?;
+        self.check_bug_reports()?;
         self.add_options_to_search();
         self.facts.hosts = self.assign_hosts()?;
         if self.has_own_load() {
@@ -479,20 +481,6 @@ impl Adapter {
     /// tables like accepted findings.
     pub fn documented(&self) -> &[toml::Table] {
         &self.documented
-    }
-
-    /// The sentences of `[requests]` about these workloads, after the one for `all`.
-    pub fn requests<'a>(&self, workloads: impl Iterator<Item = &'a str>) -> Vec<String> {
-        let about = |name: &str| {
-            let mut all = self.requests.iter();
-            let (_, text) = all.find(|(names, _)| names.split(' ').any(|it| it == name))?;
-            Some(if name == "all" { text.clone() } else { format!("{name}: {text}") })
-        };
-        let mut all = Vec::from_iter(["all"].into_iter().chain(workloads).filter_map(about));
-        if all.is_empty() && !self.client.run.is_empty() {
-            all.push("A client program turns each operation into requests of the system. Attach that program to this report, or describe the requests in the adapter file's `[requests]`.".to_owned());
-        }
-        all
     }
 
     /// The names and values in `[options]`.

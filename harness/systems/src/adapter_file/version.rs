@@ -48,15 +48,6 @@ impl Adapter {
         Ok(self.installed_version.get_or_init(|| version).clone())
     }
 
-    /// The `[[known]]` bugs that are not `fixed` in the installed version.
-    pub fn known_bugs(&self) -> Vec<&toml::Table> {
-        let is_open = |bug: &&toml::Table| match bug.get("fixed").and_then(toml::Value::as_str) {
-            Some(fixed) => self.version().is_ok_and(|own| installed::is_older(&own, fixed)),
-            None => true,
-        };
-        self.known.iter().filter(is_open).collect()
-    }
-
     /// `version` of the templates of a node; empty if they do not name it. `upgrade` is the folder or
     /// the image of an upgraded node. A program that cannot tell its version shows why when it starts.
     pub(crate) fn version_of_start(&self, upgrade: Option<&Path>) -> String {

@@ -107,6 +107,10 @@ fn a_short_run_finds_a_blind_release_however_long_leases_last() {
             let service = Service { lease_ms: *lease_ms, grace: *grace, ..CORRECT };
             let events = run(protection, service, seed, 2, |_| false);
             assert_eq!(verdicts(&events), [Valid, Valid], "{protection:?} {seed}");
+            let is_late =
+                |it: &&Event| it.kind == EventKind::Fail && it.value.get("lease").is_some();
+            let late = Vec::from_iter(events.iter().filter(is_late).map(|it| it.f == "release"));
+            assert!(late.contains(&true) && late.contains(&false), "{protection:?} {seed}");
             assert!(events.len() < 400, "{} operations", events.len());
             let blind = Service { releases_blindly: true, ..service };
             let events = run(protection, blind, seed, 2, |_| false);
@@ -122,8 +126,9 @@ fn lost_answers_cause_no_false_alarm_and_block_no_group() {
             let service = Service { lease_ms: [500, 60_000][seed as usize % 2], ..CORRECT };
             let events = run(protection, service, seed, 20, |turn| turn % 13 == 0);
             assert_eq!(verdicts(&events), [Valid, Valid], "{protection:?} {seed}");
-            for second in 0..20 {
-                let mut within = events.iter().filter(|it| it.time / 1_000_000_000 == second);
+            // It takes these clients about half a second to give up an abandoned key.
+            for period in 0..10 {
+                let mut within = events.iter().filter(|it| it.time / 2_000_000_000 == period);
                 assert!(within.any(|it| it.f == "acquire" && it.kind == EventKind::Ok), "{seed}");
             }
         }

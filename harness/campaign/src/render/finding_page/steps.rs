@@ -97,10 +97,13 @@ impl Steps {
 /// The operations of the counterexample, and the other successful writes on its keys if they are few. For a crash,
 /// the first requests that it left without an answer, one of which may have caused it.
 fn requests_to_show<'a>(all: &[TimedOperation<'a>], failure: &Failure) -> Vec<TimedOperation<'a>> {
-    if let Some((node, span)) =
-        failure.node.zip(failure.span.as_ref()).filter(|_| failure.signature.check == CRASH)
-    {
-        let (node, since) = (node.to_string(), span.end.saturating_sub(LOG_DELAY_MAX));
+    if let Some(node) = failure.node.filter(|_| failure.signature.check == CRASH) {
+        let node = node.to_string();
+        // A crash without a log line has no time, but came after the node's last answer.
+        let answers =
+            all.iter().filter(|it| it.node() == Some(&node) && it.outcome() == EventKind::Ok);
+        let logged = failure.span.as_ref().map(|span| span.end.saturating_sub(LOG_DELAY_MAX));
+        let since = logged.or_else(|| answers.filter_map(TimedOperation::end).max()).unwrap_or(0);
         let is_cut_off = |it: &&TimedOperation<'_>| {
             it.node() == Some(&node)
                 && it.outcome() == EventKind::Info
