@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use nemesis::FaultClass;
 use nemesis::fault::fault_kind;
 use record::FaultRecord;
+use report::disk_losses;
 use report::operations::{TimedOperation, pair_events};
 use report::recorded_run::RecordedRun;
 use report::words::{self, format_time};
@@ -21,6 +22,8 @@ const UNANSWERED_MAX: usize = 3;
 const LOG_DELAY_MAX: u64 = 200_000_000;
 /// Maximum number of faults in the list. Earlier ones are only counted.
 const FAULTS_MAX: usize = 12;
+/// Maximum number of files that the step of a power loss names.
+const LOST_MAX: usize = 3;
 /// Maximum length of an error or of a fault's evidence, in characters.
 const TEXT_MAX: usize = 200;
 const DISK_CLASSES: [FaultClass; 2] = [FaultClass::PowerLoss, FaultClass::DamagedFile];
@@ -164,7 +167,11 @@ fn beginning_and_end(fault: &FaultRecord, until: u64) -> Vec<(u64, String)> {
     // Only for a disk does the evidence say more than the description: which bytes were lost or changed.
     let evidence = evidence
         .filter(|_| FaultClass::of(&fault.kind).is_some_and(|it| DISK_CLASSES.contains(&it)));
-    let evidence = evidence.map(|it| format!(" ({})", words::shorten(it, TEXT_MAX)));
+    let lost = disk_losses::lost_paths(std::slice::from_ref(fault), None);
+    let lost = Vec::from_iter(lost.iter().take(LOST_MAX).map(|path| format!("`{path}`")));
+    let lost = (!lost.is_empty()).then(|| format!("; it affects {}", words::join_with_and(&lost)));
+    let evidence = evidence
+        .map(|it| format!(" ({}{})", words::shorten(it, TEXT_MAX), lost.unwrap_or_default()));
     let name = &fault.description;
     let begin = fault
         .installed_time
