@@ -14,6 +14,7 @@ use super::{
 };
 use crate::grouping::Finding;
 use crate::outcome::FailureId;
+use crate::render::page::encode_path;
 
 /// Maximum number of earlier campaigns to compare with. An older failure still keeps its first bad
 /// commit, because each campaign copies that from the previous one.
@@ -38,6 +39,8 @@ pub(crate) struct AbsentFailure {
     title: String,
     age: FailureAge,
     command: Option<String>,
+    /// The page of the finding in the earlier campaign, relative to the folder of this campaign.
+    page: Option<String>,
 }
 
 /// The short hash of the working directory's git commit. `None` outside a git checkout.
@@ -58,9 +61,10 @@ impl History {
     }
 
     pub(super) fn absent_failures(&self) -> impl Iterator<Item = Item> {
-        self.absent.iter().cloned().map(|AbsentFailure { title, age, command }| Item {
+        self.absent.iter().cloned().map(|AbsentFailure { title, age, command, page }| Item {
             age: Some(age),
             command,
+            page,
             ..Item::new(ItemKind::Past, Exit::Valid, title)
         })
     }
@@ -74,6 +78,8 @@ impl History {
 
 /// One of the campaigns that are compared.
 struct ComparedCampaign<'a> {
+    /// The name of the campaign's folder.
+    name: String,
     commit: String,
     history: &'a History,
     evaluation: Evaluation,
@@ -99,9 +105,8 @@ impl Campaign {
             .collect();
         let mut absent = Vec::new();
         for (position, campaign) in earlier.iter().enumerate() {
-            for old in
-                campaign.evaluation.findings.iter().filter(|old| old.accepted_label().is_none())
-            {
+            let findings = (1..).zip(&campaign.evaluation.findings);
+            for (number, old) in findings.filter(|(_, old)| old.accepted_label().is_none()) {
                 // A later campaign has already reported the failure as ongoing or as gone.
                 let has_reported = |later: &ComparedCampaign<'_>| {
                     later.same_defect(old).is_some() || later.could_show(old, campaign)
@@ -114,6 +119,10 @@ impl Campaign {
                         age: FailureAge { status, ..campaign.history.age_of(old) },
                         command: Some(old.smallest.run.portable_command.clone())
                             .filter(|it| !it.is_empty()),
+                        page: campaign
+                            .evaluation
+                            .page_of(number)
+                            .map(|page| format!("../{}/{page}", encode_path(&campaign.name))),
                     });
                 }
             }
@@ -126,6 +135,7 @@ impl<'a> ComparedCampaign<'a> {
     fn new(name: &str, campaign: &'a Campaign) -> ComparedCampaign<'a> {
         let history = &campaign.history;
         ComparedCampaign {
+            name: name.to_owned(),
             commit: history.commit_or(name),
             history,
             evaluation: campaign.evaluate(&CampaignFacts::default()),

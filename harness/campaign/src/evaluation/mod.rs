@@ -38,7 +38,7 @@ pub(crate) use self::request::CampaignFacts;
 pub use self::request::{Request, Untested, Waivers};
 use crate::acceptance::{Accepted, EntryReport, Label};
 use crate::grouping::{Finding, Occurrence, group_into_findings};
-use crate::outcome::Observations;
+use crate::outcome::{Observations, RunPurpose};
 
 /// The result of a campaign. The terminal output, `summary.md`, `junit.xml` and the pages only show it.
 #[derive(Debug, Clone, Default)]
@@ -243,7 +243,16 @@ impl Evaluation {
             (0, count) => words::format_count(count as u64, "worse metric"),
             (count, _) => words::format_count(count as u64, "finding"),
         };
-        let runs = words::format_count(self.counts.runs, "run");
+        // The counts leave out the runs that check the system beforehand, but such a run can have a finding.
+        let failed =
+            self.findings.iter().flat_map(|finding| &finding.occurrences).map(|it| &it.run);
+        let preliminary =
+            failed.filter(|run| run.purpose == RunPurpose::Preflight).map(|run| run.id);
+        let preliminary = BTreeSet::from_iter(preliminary).len() as u64;
+        let mut runs = words::format_count(self.counts.runs, "run");
+        if preliminary > 0 {
+            runs += &format!(" and {}", words::format_count(preliminary, "preliminary run"));
+        }
         format!("{}: {found} in {runs}", words::capitalise(self.verdict_word()))
     }
 
@@ -259,6 +268,12 @@ impl Evaluation {
     /// Whether any run was valid or has failed, as opposed to all runs being inconclusive.
     pub(crate) fn has_conclusive_run(&self) -> bool {
         self.counts.valid > 0 || self.counts.has_valid_run() || !self.findings.is_empty()
+    }
+
+    /// The page of the finding with this number, relative to the campaign's folder. `None` if it is accepted.
+    pub(crate) fn page_of(&self, number: usize) -> Option<&str> {
+        let kinds = [ItemKind::Finding(number), ItemKind::Suspect(number)];
+        self.items.iter().find(|item| kinds.contains(&item.kind))?.page.as_deref()
     }
 
     /// The folders of the runs that the pages of the findings link to.

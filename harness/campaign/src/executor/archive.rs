@@ -1,13 +1,15 @@
-//! The types through which `prune` and `site` work on the stored campaigns of suites and searches.
+//! The types through which `prune`, `site` and `serve` work on the stored campaigns of suites and searches.
 
 use std::num::NonZeroUsize;
 
 use clap::Args;
 use platform::output;
 use report::exit_code::Exit;
-use runner::run::records::own_files;
+use runner::run::records::own_files::{self, OwnFile};
 
+use super::exported;
 use super::folder::{CampaignFolder, CreationOrder, FolderLock};
+use crate::evaluation::{Evaluation, ItemKind, finding_file};
 
 /// The results that are kept.
 #[derive(Debug, Args)]
@@ -49,8 +51,20 @@ impl Pruned {
     }
 }
 
-/// The summary of one campaign (an execution of a suite, or a search) for the index page of `site`.
-pub struct ExportedCampaign {
+/// The stored campaigns of one suite, or the searches, in one subfolder of the results.
+pub struct CampaignGroup {
+    /// The name of the subfolder.
+    pub name: String,
+    pub is_suite: bool,
+    /// The campaigns, newest first.
+    pub campaigns: Vec<CampaignSummary>,
+    /// The files that are rendered from the records, by their paths in the subfolder. They take the place of
+    /// stored files, which may be outdated or missing.
+    pub rendered: Vec<(String, String)>,
+}
+
+/// What the site needs to know about one campaign. Paths are relative to the campaign's folder.
+pub struct CampaignSummary {
     /// The name of the campaign's folder, such as `2026-11-22`.
     pub name: String,
     pub age: CreationOrder,
@@ -61,11 +75,49 @@ pub struct ExportedCampaign {
     pub totals: String,
     /// The address of the CI job that made the campaign.
     pub job_url: Option<String>,
-    /// One line of text for each failure of the campaign.
-    pub failures: Vec<String>,
-    /// The folder of the first run of each failure, relative to the campaign's folder.
+    /// The title of each row in the table of results, and its page if it has one.
+    pub failures: Vec<(String, Option<String>)>,
+    /// The page of each finding, with the folders of the finding's runs.
+    pub findings: Vec<(String, Vec<String>)>,
+    /// The stored pages, and the files that they link to, apart from runs.
+    pub pages: Vec<OwnFile>,
+    /// The folder of the first run of each failure.
     pub runs: Vec<String>,
-    /// The folders of repetitions and further examples of the failures, relative to the campaign's
-    /// folder.
+    /// The folders of repetitions and further examples of the failures.
     pub further_runs: Vec<String>,
+}
+
+impl CampaignSummary {
+    /// Summarises the campaign in `folder`. `failed_runs` are the folders of its runs that were not valid.
+    pub(crate) fn new<'a>(
+        folder: &CampaignFolder,
+        evaluation: &Evaluation,
+        totals: String,
+        failed_runs: impl Iterator<Item = &'a str>,
+    ) -> CampaignSummary {
+        let runs = evaluation.linked_folders();
+        let current = evaluation.items.iter().filter(|item| item.kind != ItemKind::Past);
+        let findings = (1..).zip(&evaluation.findings).map(|(number, finding)| {
+            (
+                finding_file(number, "html"),
+                finding.folders().into_iter().map(str::to_owned).collect(),
+            )
+        });
+        CampaignSummary {
+            name: folder.name().to_owned(),
+            age: folder.creation_order(),
+            exit: evaluation.tally().exit(),
+            word: evaluation.verdict_word(),
+            totals,
+            job_url: evaluation.job.url.clone(),
+            failures: current.map(|item| (item.title.clone(), item.page.clone())).collect(),
+            findings: findings.collect(),
+            pages: exported::pages(&folder.path),
+            further_runs: failed_runs
+                .map(str::to_owned)
+                .filter(|run| !runs.contains(run))
+                .collect(),
+            runs,
+        }
+    }
 }

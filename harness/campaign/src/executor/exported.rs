@@ -64,11 +64,11 @@ pub fn kind(file: &OwnFile) -> Option<FileKind> {
     })
 }
 
-/// Copies the pages of the campaign in the folder `from` to the folder `to`.
-pub(crate) fn copy_pages(from: &Path, to: &Path) -> anyhow::Result<()> {
-    let mut files = own_files::of_campaign(from);
-    files.retain(|file| file.owner == from && kind(file) == Some(FileKind::Page));
-    files.iter().try_for_each(|file| copy(file, from, to, &ExportOptions::default()))
+/// The files of the kind [`FileKind::Page`] of the campaign in `folder`.
+pub(crate) fn pages(folder: &Path) -> Vec<OwnFile> {
+    let mut files = own_files::of_campaign(folder);
+    files.retain(|file| file.owner == folder && kind(file) == Some(FileKind::Page));
+    files
 }
 
 /// Copies `file`, which lies below `from`, to the same path below `to`, unless its kind is private and not

@@ -26,6 +26,8 @@ pub(crate) const OVERHEAD: Duration = Duration::from_secs(12);
 pub(crate) const RETRIES_MAX: u32 = 3;
 /// Estimated wall-clock duration of a short simulated run (see [`Job::is_short`]).
 const SHORT_RUN: Duration = Duration::from_secs(3);
+/// Stands between the slot of a run and the number of its repetition.
+const AGAIN: &str = "-again-";
 /// How often [`execute`] checks the limits of the running jobs, and asks for further jobs.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -35,7 +37,7 @@ pub struct Job {
     /// The name of the test case, as shown to users and stored in records.
     pub name: String,
     pub spec: RunSpec,
-    /// The seed of the run. Records identify a run by `name` and this seed.
+    /// The seed of the run.
     pub seed: u64,
     /// The name of the run's folder below the campaign's `runs` folder.
     pub slot: String,
@@ -264,10 +266,15 @@ impl Job {
         }
     }
 
+    /// The slot of the run that this job repeats, if it is a repetition.
+    pub(crate) fn repeated_slot(&self) -> Option<&str> {
+        Some(self.slot.rsplit_once(AGAIN)?.0)
+    }
+
     /// Creates `times` jobs that repeat this job with the same seed, each in a folder of its own.
     fn repetitions(&self, times: u32) -> impl Iterator<Item = Job> {
         (1..=times).map(|number| {
-            let slot = format!("{}-again-{number}", self.slot);
+            let slot = format!("{}{AGAIN}{number}", self.slot);
             Job { is_repetition: true, slot, ..self.clone() }
         })
     }

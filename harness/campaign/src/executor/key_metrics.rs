@@ -11,21 +11,23 @@ pub struct KeyMetrics {
     pub(crate) due: u64,
     /// Number of scheduled operations that were answered successfully.
     pub served: u64,
-    pub p99: Option<Latency>,
+    /// The p99 latency of the successful operations, as in the report of a run. Earlier releases stored
+    /// that of all scheduled operations, under the name `p99`.
+    served_p99: Option<Latency>,
     pub(crate) failover: Option<Outage>,
     pub recovery: Option<Outage>,
 }
 
 impl KeyMetrics {
     /// The column headings for the values of [`KeyMetrics::texts`].
-    pub(crate) const NAMES: [&str; 4] = ["served", "p99", "failover", "recovery"];
+    pub const NAMES: [&str; 4] = ["served", "p99", "failover", "recovery"];
 
     pub fn of(metrics: &Metrics) -> KeyMetrics {
         let whole = metrics.row(&Scope::default());
         KeyMetrics {
             due: whole.map_or(0, |row| row.due),
             served: whole.map_or(0, |row| row.served),
-            p99: whole.and_then(|row| row.latency.get(Percentile::P99)),
+            served_p99: whole.and_then(|row| row.served_latency.get(Percentile::P99)),
             failover: metrics.longest_failover(),
             recovery: metrics.longest_recovery(),
         }
@@ -39,7 +41,7 @@ impl KeyMetrics {
         KeyMetrics {
             due: self.due + other.due,
             served: self.served + other.served,
-            p99: self.p99.max(other.p99),
+            served_p99: self.served_p99.max(other.served_p99),
             failover: longer([self.failover, other.failover]),
             recovery: longer([self.recovery, other.recovery]),
         }
@@ -50,7 +52,7 @@ impl KeyMetrics {
     pub fn texts(self) -> [Option<String>; 4] {
         [
             (self.due > 0).then(|| words::format_percent(self.served, self.due)),
-            self.p99.map(|latency| latency.to_string()),
+            self.served_p99.map(|latency| latency.to_string()),
             self.failover.map(|outage| outage.to_string()),
             self.recovery.map(|outage| outage.to_string()),
         ]

@@ -26,6 +26,9 @@ pub struct RunRecord {
     /// The name of the run's test case ([`Job::name`]).
     pub case: String,
     pub seed: u64,
+    /// The [`Job::slot`], which tells the runs of a case with a fixed seed apart. Empty in the records of earlier releases.
+    #[serde(default)]
+    pub slot: String,
     /// Whether the run repeats an invalid run with the same inputs.
     pub repetition: bool,
     /// When the run started, in UTC and RFC 3339.
@@ -101,6 +104,7 @@ impl RunRecord {
         let mut record = RunRecord {
             case: job.name.clone(),
             seed: job.seed,
+            slot: job.slot.clone(),
             repetition: job.is_repetition,
             started,
             seconds: run.took.as_secs_f64(),

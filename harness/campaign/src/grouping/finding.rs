@@ -275,12 +275,15 @@ impl Finding {
         })
     }
 
-    /// For example `in 4 runs, and in 3 of 3 repetitions`.
+    /// For example `in 4 runs, and in 3 of 3 repetitions of one of them`.
     pub(crate) fn describe_frequency(&self) -> String {
         let runs = format!("in {}", words::format_count(self.run_count(), "run"));
         match self.repetitions {
             Rate { runs: 0, .. } => runs,
-            Rate { failed, runs: all } => format!("{runs}, and in {failed} of {all} repetitions"),
+            Rate { failed, runs: all } => {
+                let of_one = if self.run_count() > 1 { " of one of them" } else { "" };
+                format!("{runs}, and in {failed} of {all} repetitions{of_one}")
+            }
         }
     }
 

@@ -12,11 +12,16 @@ const IN_PATH: &AsciiSet =
 
 /// A complete HTML document with `body`, `footer` and the shared style sheet, without scripts.
 pub fn page(title: &str, body: Markup, footer: &str) -> String {
+    page_with_script(title, body, footer, "")
+}
+
+/// Like [`page`], with `script` at its end.
+pub fn page_with_script(title: &str, body: Markup, footer: &str, script: &str) -> String {
     let body = html! {
         main { (body) }
         footer { (footer) }
     };
-    document(title, OWN_STYLE, "", body)
+    document(title, OWN_STYLE, script, body)
 }
 
 /// A table that scrolls sideways on a narrow screen. `label` names it for screen readers.

@@ -20,6 +20,8 @@ const SITE_URL: &str = "BREAKWATER_SITE_URL";
 const HOW_TO_REPEAT: &str = "Run these two commands in a fresh clone. The first downloads the job's program \
     and runs, and the second repeats the first failure. The commands in the table use the same program.";
 const HEAD: [&str; 6] = ["state", "what happened", "last good", "first bad", "runs", "repeat"];
+/// The text of a cell without a value.
+const BLANK: &str = "–";
 /// Maximum number of rows on a page or on the terminal.
 const ROWS_MAX: usize = 200;
 /// Maximum number of lines of one note on the terminal.
@@ -49,7 +51,7 @@ impl Item {
     fn short_cells(&self) -> [String; 3] {
         let FailureAge { last_good, first_bad, .. } = self.age.clone().unwrap_or_default();
         let runs = (self.runs > 0).then(|| words::count(self.runs));
-        [last_good, first_bad, runs].map(|cell| cell.unwrap_or_else(|| "–".to_owned()))
+        [last_good, first_bad, runs].map(|cell| cell.unwrap_or_else(|| BLANK.to_owned()))
     }
 
     fn short_detail(&self) -> Option<String> {
@@ -98,7 +100,10 @@ impl Item {
             lines.push(format!("{}; last good {good}, first bad {bad}", self.state()));
         }
         lines.extend(self.reasons.iter().cloned());
-        lines.extend(self.page.iter().map(|page| format!("page {}", folder.join(page).display())));
+        let page = self.page.iter().map(|page| folder.join(page));
+        // The page of a past failure belongs to an earlier campaign, which may be elsewhere.
+        let page = page.filter(|page| self.kind != ItemKind::Past || page.exists());
+        lines.extend(page.map(|page| format!("page {}", page.display())));
         let scenario = self.scenario_in(folder);
         lines.extend(self.widening(folder));
         // The scenario file has all options, which would fill the screen.
@@ -153,7 +158,9 @@ impl Item {
                     details { summary { "reasons" } ul.plain { @for reason in &self.reasons { li { (reason) } } } }
                 }
             }
-            @for cell in self.short_cells() { td { (cell) } }
+            @for (name, cell) in HEAD[2..].iter().zip(self.short_cells()) {
+                td.blank[cell == BLANK] data-label=(name) { (cell) }
+            }
             td.repeat { @if let Some(command) = &self.command {
                 details { summary { "command" } code tabindex="0" { (words_apart(command)) } }
             } }
@@ -255,7 +262,7 @@ impl Evaluation {
             }
             @if !self.items.is_empty() {
                 section #failures {
-                    table {
+                    table.stack {
                         thead { tr { @for name in HEAD { th { (name) } } } }
                         tbody { @for item in self.items.iter().take(ROWS_MAX) { (item.row()) } }
                     }

@@ -51,9 +51,9 @@ pub(crate) struct Driver<'a> {
     unneeded: Vec<PathBuf>,
     /// The plans of the runs that were handed out and have not ended, by [`Job::slot`].
     plans: BTreeMap<String, RunPlan>,
-    /// The failed runs by name and seed. The executor repeats a suite's failed runs by itself, and such
-    /// a repetition is recognised by these two values.
-    failed_runs: BTreeMap<(String, u64), RunId>,
+    /// The failed runs by [`Job::slot`]. The executor repeats a suite's failed runs by itself, so such a
+    /// repetition has no plan.
+    failed_runs: BTreeMap<String, RunId>,
     /// Number of concurrent runs for retries, experiments and explanations.
     pub jobs: usize,
     grace: Duration,
@@ -268,7 +268,7 @@ impl<'a> Driver<'a> {
         let (outcome, status) =
             self.recorder.record(read_outcome(&self.recorder.root, plan, &finished));
         if outcome.case().is_some() && !outcome.failures.is_empty() {
-            self.failed_runs.insert((job.name.clone(), job.seed), outcome.id);
+            self.failed_runs.insert(job.slot.clone(), outcome.id);
         }
 
         let keeps_node_data =
@@ -337,7 +337,10 @@ where
     fn starting(&mut self, job: &mut Job) -> anyhow::Result<()> {
         let Driver { plans, failed_runs, recorder, .. } = self.driver;
         let plan = plans.remove(&job.slot).unwrap_or_else(|| {
-            let of = failed_runs.get(&(job.name.clone(), job.seed)).copied().unwrap_or_default();
+            let of = job
+                .repeated_slot()
+                .and_then(|slot| failed_runs.get(slot).copied())
+                .unwrap_or_default();
             RunPlan {
                 purpose: RunPurpose::Repetition { of, stops_early: false },
                 ..RunPlan::default()

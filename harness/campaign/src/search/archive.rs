@@ -1,4 +1,4 @@
-//! Finds, prunes and exports the searches in a folder of results.
+//! Finds, prunes and summarises the searches in a folder of results.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -8,9 +8,8 @@ use runner::run::records::own_files;
 use super::GROUP;
 use super::state::{FILE, State, verdict_words};
 use crate::evaluation::COMPARED_MAX;
-use crate::executor::archive::{ExportedCampaign, Pruned, Retention};
-use crate::executor::exported;
-use crate::executor::folder::{CampaignFolder, CampaignFolders};
+use crate::executor::archive::{CampaignGroup, CampaignSummary, Pruned, Retention};
+use crate::executor::folder::{CampaignFolder, CampaignFolders, FolderLock, INDEX};
 
 /// A search in its folder.
 pub struct StoredSearch {
@@ -56,6 +55,7 @@ pub(super) fn fault_plan_files(search: &Path) -> Vec<PathBuf> {
 pub fn prune(nights: &CampaignFolders, retention: &Retention) -> anyhow::Result<Pruned> {
     let mut pruned = Pruned::default();
     let mut counts = BTreeMap::new();
+    let mut kept = Vec::new();
     for StoredSearch { night, state } in
         load_searches(nights.with_dated_names().filter(|_| nights.group() == GROUP))
     {
@@ -63,35 +63,34 @@ pub fn prune(nights: &CampaignFolders, retention: &Retention) -> anyhow::Result<
             counts.entry((state.system, state.adapter, state.settings)).or_default();
         *count += 1;
         let is_removed = *count > retention.keep.get() && pruned.remove(&night)?;
-        pruned.kept += usize::from(!is_removed);
+        kept.extend((!is_removed).then_some(night));
+    }
+    pruned.kept = kept.len();
+    // A page may link to a finding of a search that is now gone.
+    for night in kept.iter().filter(|_| pruned.nights > 0) {
+        if let Ok(_lock) = FolderLock::take(&night.path)
+            && let Ok(page) = std::fs::read_to_string(night.path.join(INDEX))
+        {
+            night.write_index(&page)?;
+        }
     }
     Ok(pruned)
 }
 
-/// Copies the pages, findings and plans of all searches to `site`. Returns the searches, newest
-/// first.
-pub fn export(
-    folder: &CampaignFolders,
-    site: &CampaignFolders,
-) -> anyhow::Result<Vec<ExportedCampaign>> {
-    let mut nights = Vec::new();
-    for StoredSearch { night, state } in load_searches(folder.all()) {
-        exported::copy_pages(&night.path, &site.campaign(night.name()).path)?;
+/// Reads all searches in `folder` for the site.
+pub fn read(folder: &CampaignFolders) -> CampaignGroup {
+    let summary = |StoredSearch { night, state }| {
         let evaluation = state.evaluate();
-        let runs = evaluation.linked_folders();
         let kept = state.campaign.journal.runs.iter().filter_map(|run| run.folder.as_deref());
         let kept = kept.filter(|run| night.path.join(run).exists());
-        nights.push(ExportedCampaign {
-            name: night.name().to_owned(),
-            age: night.creation_order(),
-            exit: evaluation.tally().exit(),
-            word: verdict_words(&evaluation),
-            totals: format!("Runs of {}: {}", state.system, state.effort_text(&evaluation.counts)),
-            job_url: evaluation.job.url.clone(),
-            failures: evaluation.failing_items().map(|item| item.title.clone()).collect(),
-            further_runs: kept.map(str::to_owned).filter(|run| !runs.contains(run)).collect(),
-            runs,
-        });
+        let totals = format!("Runs of {}: {}", state.system, state.effort_text(&evaluation.counts));
+        let word = verdict_words(&evaluation);
+        CampaignSummary { word, ..CampaignSummary::new(&night, &evaluation, totals, kept) }
+    };
+    CampaignGroup {
+        name: folder.group().to_owned(),
+        is_suite: false,
+        campaigns: load_searches(folder.all()).map(summary).collect(),
+        rendered: Vec::new(),
     }
-    Ok(nights)
 }

@@ -246,10 +246,7 @@ impl State {
             "{runs} in {time}, of which {unknown} inconclusive and {failed} could not be started"
         );
         if counts.experiments > 0 {
-            runs += &format!(
-                "; {} to find the triggers of findings",
-                words::format_count(counts.experiments, "experiment")
-            );
+            runs += &format!("; repetitions and experiments: {}", words::count(counts.experiments));
         }
         match self.explored {
             0 => runs,

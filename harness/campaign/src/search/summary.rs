@@ -9,7 +9,7 @@ use runner::run::records::own_files::claim;
 use super::state::{State, verdict_words};
 use super::{page, untried};
 use crate::evaluation::{Evaluation, Note};
-use crate::executor::folder::{INDEX, JUNIT};
+use crate::executor::folder::{CampaignFolder, JUNIT};
 
 /// Writes `hunt.json` and `index.html`, so that an interrupted search loses only its last runs.
 pub(super) fn save(state: &State, folder: &Path, has_ended: bool) -> anyhow::Result<Evaluation> {
@@ -22,10 +22,8 @@ pub(super) fn save(state: &State, folder: &Path, has_ended: bool) -> anyhow::Res
             coverage.listing().as_bytes(),
         )?;
     }
-    files::write_atomically(
-        &claim(folder.join(INDEX))?,
-        page::render(state, &evaluation, has_ended).as_bytes(),
-    )?;
+    let page = page::render(state, &evaluation, has_ended);
+    CampaignFolder { path: folder.to_owned() }.write_index(&page)?;
     Ok(evaluation)
 }
 

@@ -1,21 +1,20 @@
-//! Prunes, exports and reads the stored results of one suite.
+//! Prunes and reads the stored results of one suite.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use report::exit_code::Exit;
-use runner::run::records::own_files;
+use runner::run::records::own_files::{self, OwnFile};
 
 use super::files::records;
 use super::record::{Record, SuiteRunRecord};
-use super::sample_report;
+use super::trends::{self, Named};
+use super::{index, junit, sample_report};
 use crate::comparison::RunGroup;
 use crate::comparison::nights::SuiteRunMetrics;
-use crate::evaluation::ItemKind;
-use crate::executor::archive::{ExportedCampaign, Pruned, Retention};
-use crate::executor::exported::copy_pages;
-use crate::executor::file_tree::{copy_file, create_folder, is_below};
-use crate::executor::folder::{CampaignFolder, CampaignFolders, FolderLock, RUNS};
+use crate::executor::archive::{CampaignGroup, CampaignSummary, Pruned, Retention};
+use crate::executor::file_tree::is_below;
+use crate::executor::folder::{CampaignFolder, CampaignFolders, FolderLock, INDEX, JUNIT, RUNS};
 use crate::executor::run_record::RunRecord;
 
 /// Removes the oldest suite runs, and the valid runs of all but the newest ones. Folders that the user has named stay
@@ -39,7 +38,7 @@ pub fn prune(nights: &CampaignFolders, retention: &Retention) -> anyhow::Result<
         left.push(SuiteRunRecord { name, record });
     }
     if pruned.kept > 0 {
-        write_all_pages(nights, &left, CampaignFolder::is_dated)?;
+        write_all_pages(nights, &left)?;
     }
     Ok(pruned)
 }
@@ -47,7 +46,8 @@ pub fn prune(nights: &CampaignFolders, retention: &Retention) -> anyhow::Result<
 /// Removes the valid runs of a suite run, and returns their number. Removes none while a process works in its folder.
 fn remove_valid_runs(night: &CampaignFolder, record: &mut Record) -> anyhow::Result<u64> {
     let Ok(_lock) = FolderLock::take(&night.path) else { return Ok(0) };
-    let valid = take_valid_folders(record);
+    let valid = record.runs.iter_mut().filter(|run| run.exit() == Exit::Valid);
+    let valid = Vec::from_iter(valid.filter_map(|run| run.folder.take()));
     let slots: Vec<PathBuf> = valid.iter().filter_map(|run| slot_of(run)).collect();
     for slot in slots.iter().map(|slot| night.path.join(slot)).filter(|it| !it.is_symlink()) {
         own_files::remove(&slot, &own_files::list_below(&slot))?;
@@ -58,54 +58,39 @@ fn remove_valid_runs(night: &CampaignFolder, record: &mut Record) -> anyhow::Res
     Ok(slots.len() as u64)
 }
 
-/// Writes the pages of all suite runs to `site`, without links to valid runs. Only the newest sample report is
-/// exported. Returns the suite runs, newest first.
-pub fn export(
-    folder: &CampaignFolders,
-    site: &CampaignFolders,
-) -> anyhow::Result<Vec<ExportedCampaign>> {
-    let mut records = records(folder.all());
+/// Reads all suite runs in `folder` for the site. Only the newest sample report counts among their pages.
+pub fn read(folder: &CampaignFolders) -> anyhow::Result<CampaignGroup> {
+    let records = records(folder.all());
+    let (mut campaigns, mut rendered) = (Vec::new(), Vec::new());
     let mut has_sample = false;
-    for SuiteRunRecord { name, record } in &mut records {
-        take_valid_folders(record);
-        create_folder(&site.campaign(name).path)?;
-        copy_pages(&folder.campaign(name).path, &site.campaign(name).path)?;
-        let sample = folder.campaign(name).path.join(sample_report::FILE);
-        record.sample_report.take_if(|_| has_sample || !sample.is_file() || sample.is_symlink());
-        if record.sample_report.is_some() {
-            copy_file(&sample, folder.path(), site.path())?;
+    for (age, SuiteRunRecord { name, record }) in records.iter().enumerate() {
+        let night = folder.campaign(name);
+        let failed = record.runs.iter().filter(|run| run.exit() != Exit::Valid);
+        let failed = failed.filter_map(|run| run.folder.as_deref());
+        let mut summary =
+            CampaignSummary::new(&night, &record.evaluate(), record.totals_text(), failed);
+        let sample = OwnFile { owner: night.path, name: sample_report::FILE.into() };
+        if !has_sample && record.sample_report.is_some() && sample.path().is_file() {
+            summary.pages.push(sample);
             has_sample = true;
         }
+        campaigns.push(summary);
+        rendered.push((format!("{name}/{INDEX}"), index::render(record, &records[age + 1..])));
+        rendered.push((format!("{name}/{JUNIT}"), junit::render(record)?));
     }
-    write_all_pages(site, &records, |_| true)?;
-    Ok(records
-        .into_iter()
-        .map(|SuiteRunRecord { name, record }| exported(&folder.campaign(&name), &record))
-        .collect())
-}
-
-fn exported(night: &CampaignFolder, record: &Record) -> ExportedCampaign {
-    let evaluation = record.evaluate();
-    let runs = evaluation.linked_folders();
-    let further = record.runs.iter().filter_map(|run| run.folder.clone());
-    let current = evaluation.items.iter().filter(|item| item.kind != ItemKind::Past);
-    ExportedCampaign {
-        name: night.name().to_owned(),
-        age: night.creation_order(),
-        exit: evaluation.tally().exit(),
-        word: evaluation.verdict_word(),
-        totals: record.totals_text(),
-        job_url: evaluation.job.url.clone(),
-        failures: current.map(|item| item.title.clone()).collect(),
-        further_runs: further.filter(|run| !runs.contains(run)).collect(),
-        runs,
+    if let Some(SuiteRunRecord { record: Record { suite, .. }, .. }) = records.first() {
+        let all = || records.iter().map(|it| (it.name.as_str(), &it.record));
+        rendered.push((INDEX.to_owned(), index::render_suite_runs(suite, all())));
+        let named = all().map(|(name, record)| Named { name, record });
+        rendered.push((trends::FILE.to_owned(), trends::render(suite, named)));
     }
+    Ok(CampaignGroup { name: folder.group().to_owned(), is_suite: true, campaigns, rendered })
 }
 
 /// The stored metrics of the suite run in this folder. `None` if the folder holds no suite run.
 pub fn metrics_of(folder: &Path) -> Option<SuiteRunMetrics> {
     let record = records([CampaignFolder { path: folder.to_owned() }]).pop()?.record;
-    let runs = || record.runs.iter().filter(|run| !run.repetition);
+    let runs = || record.without_repetitions();
     let mut verdicts = BTreeMap::new();
     runs().for_each(|run| *verdicts.entry(run.exit().label().to_owned()).or_default() += 1);
     let runs = RunGroup {
@@ -118,26 +103,17 @@ pub fn metrics_of(folder: &Path) -> Option<SuiteRunMetrics> {
     Some(SuiteRunMetrics { runs, cases: record.metrics })
 }
 
-fn take_valid_folders(record: &mut Record) -> Vec<String> {
-    let is_valid = |run: &&mut RunRecord| run.exit() == Exit::Valid;
-    record.runs.iter_mut().filter(is_valid).filter_map(|run| run.folder.take()).collect()
-}
-
 /// The folder `runs/<slot>` that holds a run and its output.
 fn slot_of(run: &str) -> Option<PathBuf> {
     let slot = Path::new(run).strip_prefix(RUNS).ok()?.iter().next()?;
     is_below(run).then(|| Path::new(RUNS).join(slot))
 }
 
-/// Writes the pages of all suite runs, oldest first, so that the suite's overview page ends up listing all of them.
-fn write_all_pages(
-    folder: &CampaignFolders,
-    records: &[SuiteRunRecord],
-    is_written: fn(&CampaignFolder) -> bool,
-) -> anyhow::Result<()> {
+/// Writes the pages of the suite runs with dated names, oldest first, so that the suite's overview lists all of them.
+fn write_all_pages(folder: &CampaignFolders, records: &[SuiteRunRecord]) -> anyhow::Result<()> {
     for (age, SuiteRunRecord { name, record }) in records.iter().enumerate().rev() {
         let night = folder.campaign(name);
-        if is_written(&night) {
+        if night.is_dated() {
             record.write_pages(folder, &night, &records[age + 1..])?;
         }
     }

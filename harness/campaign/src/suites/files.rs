@@ -96,10 +96,7 @@ impl Record {
         night: &CampaignFolder,
         earlier: &[SuiteRunRecord],
     ) -> anyhow::Result<()> {
-        files::write_atomically(
-            &claim(night.path.join(INDEX))?,
-            index::render(self, earlier).as_bytes(),
-        )?;
+        night.write_index(&index::render(self, earlier))?;
         let earlier = earlier.iter().map(|night| (night.name.as_str(), &night.record));
         let page = index::render_suite_runs(
             &self.suite,

@@ -70,14 +70,19 @@ pub(super) fn render(record: &Record, earlier: &[SuiteRunRecord]) -> String {
 }
 
 fn totals(record: &Record) -> Markup {
-    let operations: u64 = record.runs.iter().map(|run| run.operations).sum();
-    let faults: u64 = record.runs.iter().map(|run| run.faults_installed).sum();
-    let time: f64 = record.runs.iter().map(|run| run.seconds).sum();
+    let runs = || record.without_repetitions();
+    let operations: u64 = runs().map(|run| run.operations).sum();
+    let faults: u64 = runs().map(|run| run.faults_installed).sum();
+    let time: f64 = runs().map(|run| run.seconds).sum();
+    let repetitions = (record.runs.len() - runs().count()) as u64;
     html! {
         p {
             (record.totals_text()) ". " (words::format_count(operations, "operation")) " under "
             (words::format_count(faults, "fault")) " whose effect was confirmed, in "
             (words::duration((time * 1e9) as u64)) "."
+            @if repetitions > 0 {
+                " These totals leave out " (words::format_count(repetitions, "repetition")) " of invalid runs."
+            }
         }
         @if !record.metrics.is_empty() {
             p {
@@ -168,9 +173,9 @@ fn matrix(record: &Record, evaluation: &Evaluation) -> Markup {
             (left_out(rows.len(), ROWS_MAX, "row"))
             (left_out(known.len(), COLUMNS_MAX, "column"))
             p.note {
-                "Each cell shows the worst verdict, how many seeds were run, the share of \
-                 scheduled operations that were served, and the worst p99 latency, failover and \
-                 recovery of any run."
+                "Each cell shows the worst verdict, the number of runs, the share of scheduled \
+                 operations that were served, and the worst p99 latency of successful operations, \
+                 failover and recovery of any run. Only the verdict includes repetitions."
             }
             (earlier_release_note(record.runs.iter()))
         }
@@ -200,7 +205,9 @@ fn cell(runs: &[&RunRecord], items: &FailingItems<'_>) -> Markup {
         (items.of_run(run).len(), run.accepted.is_some(), run.exit() == Exit::Valid)
     });
     let shown = telling.and_then(|run| run.folder.as_deref());
-    let seeds = runs.iter().filter(|run| !run.repetition).count();
+    let counted = runs.iter().copied().filter(|run| !run.repetition);
+    let seeds = BTreeSet::from_iter(counted.clone().map(|run| run.seed)).len() as u64;
+    let count = counted.clone().count() as u64;
     html! {
         td class=(verdict_class(verdict)) {
             span.cell-verdict {
@@ -210,8 +217,11 @@ fn cell(runs: &[&RunRecord], items: &FailingItems<'_>) -> Markup {
                     None => (word),
                 }
             }
-            span.small { (words::format_count(seeds as u64, "seed")) }
-            @for (name, text) in KeyMetrics::NAMES.iter().zip(metric_texts(runs.iter().copied())) {
+            span.small {
+                (words::format_count(count, "run"))
+                @if seeds < count { " with " (words::format_count(seeds, "seed")) }
+            }
+            @for (name, text) in KeyMetrics::NAMES.iter().zip(metric_texts(counted)) {
                 @if let Some(text) = text { span.small { (name) " " (text) } }
             }
             @if let Some(run) = runs.iter().find(|run| run.metrics.is_some()) {
@@ -270,8 +280,8 @@ fn suite_runs_table<'a>(suite_runs: impl Iterator<Item = (&'a Record, Option<Str
 
 fn trend_row(record: &Record, link: Option<String>) -> Markup {
     let [valid, invalid, other] = record.verdict_counts();
-    let [served, _, failover, recovery] = metric_texts(record.runs.iter());
-    let operations: u64 = record.runs.iter().map(|run| run.operations).sum();
+    let [served, _, failover, recovery] = metric_texts(record.without_repetitions());
+    let operations: u64 = record.without_repetitions().map(|run| run.operations).sum();
     let started = record.started.replace('T', " ").replace('Z', " UTC");
     html! {
         tr class=[link.is_none().then_some("total")] {
@@ -296,7 +306,7 @@ fn all_runs(record: &Record) -> Markup {
     }
     html! {
         section #runs {
-            h2 { "All runs" }
+            h2 { "All runs" @if runs.iter().any(|run| run.repetition) { " and repetitions" } }
             div.scroll tabindex="0" role="region" aria-label="all runs" {
                 table {
                     thead { tr {
@@ -306,7 +316,7 @@ fn all_runs(record: &Record) -> Markup {
                     tbody {
                         @for run in runs.iter().take(ROWS_MAX) {
                             tr {
-                                th scope="row" { (run.case) @if run.repetition { span.variant { "again" } } }
+                                th scope="row" { (run.case) @if run.repetition { span.variant { "repetition" } } }
                                 td { (run.seed) }
                                 td class=(verdict_class(run.exit().verdict())) {
                                     span.cell-verdict {
@@ -348,6 +358,8 @@ mod tests {
         for part in [
             "lost &lt;b&gt;7&lt;/b&gt;",
             "seen in 2 runs",
+            "22,000 operations under 12 faults",
+            "leave out 1 repetition",
             "./runs/5/report.html",
             "Not run, out of time",
             "../2026-11-21/index.html",

@@ -290,13 +290,14 @@ impl Record {
         lines
     }
 
-    fn not_accepted(&self) -> impl Iterator<Item = &RunRecord> {
-        self.runs.iter().filter(|run| run.accepted.is_none())
+    /// The runs that all totals are about. A repetition has the inputs of another run, and is counted apart.
+    pub(super) fn without_repetitions(&self) -> impl Iterator<Item = &RunRecord> + Clone {
+        self.runs.iter().filter(|run| !run.repetition)
     }
 
     /// The number of runs with only accepted failures, without repetitions.
     pub(super) fn accepted_run_count(&self) -> usize {
-        self.runs.iter().filter(|run| !run.repetition && run.accepted.is_some()).count()
+        self.without_repetitions().filter(|run| run.accepted.is_some()).count()
     }
 
     /// The runs of each case that has any.
@@ -319,7 +320,7 @@ impl Record {
     /// Number of valid, invalid and other runs, without repetitions and accepted ones.
     pub(super) fn verdict_counts(&self) -> [usize; 3] {
         let mut counts = [0; 3];
-        for run in self.not_accepted().filter(|run| !run.repetition) {
+        for run in self.without_repetitions().filter(|run| run.accepted.is_none()) {
             counts[match run.exit() {
                 Exit::Valid => 0,
                 Exit::Invalid => 1,
@@ -365,6 +366,7 @@ pub(super) mod fixtures {
         RunRecord {
             case: case.id.clone(),
             seed,
+            slot: String::new(),
             repetition: false,
             started: "2026-11-22T02:00:00Z".to_owned(),
             seconds: 70.0,

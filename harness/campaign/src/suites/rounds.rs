@@ -17,19 +17,25 @@ const NAME_MAX: usize = 200;
 /// Seeds are chosen by the fault plan of a run of at most this length, which has room for every fault.
 const PLANNED_MAX: Duration = Duration::from_secs(600);
 
-fn job(case: &Case, seed: u64) -> Job {
-    let id = &case.record.id;
+/// The name of the folder for the run of the case `id` with this seed.
+fn slot(id: &str, seed: u64) -> String {
     let mut name = id.replace(|sign: char| !sign.is_ascii_alphanumeric() && sign != '-', "_");
     if name.len() > NAME_MAX {
         name = format!("{}-{:x}", &name[..NAME_MAX / 2], stream_seed(0, id));
     }
-    let mut job = Job::new(id, case.spec.clone(), seed, format!("{name}-{seed}"));
+    format!("{name}-{seed}")
+}
+
+fn job(case: &Case, seed: u64) -> Job {
+    let mut job = Job::new(&case.record.id, case.spec.clone(), seed, slot(&case.record.id, seed));
     // Other runs would lower its throughput, and it would starve them.
     job.is_alone = !case.spec.is_simulated() && case.spec.rate == 0.0;
-    if case.record.has_option("seed") {
-        job.spec.seed = case.spec.seed;
-    }
     job
+}
+
+/// The seed that the suite's file gives to all runs of the case.
+fn fixed_seed(case: &Case) -> Option<u64> {
+    case.spec.seed.filter(|_| case.record.has_option("seed"))
 }
 
 /// The run that both versions of the system execute in the A/B pair with the number `pair`.
@@ -37,7 +43,7 @@ pub(super) fn ab_pair_job(case: &Case, seed: u64, pair: usize) -> Job {
     job(case, stream_seed(seed, &format!("turn {pair}")) % SEED_LIMIT)
 }
 
-/// For each case that showed a defect the last time, a run with the same seed.
+/// For each case that showed a defect the last time, a run with the same seed. A fixed seed needs no such run.
 pub(super) fn failed_seeds(cases: &[Case], earlier: &[SuiteRunRecord]) -> Vec<Job> {
     let nights = Vec::from_iter(earlier.iter().map(|night| night.record.by_case()));
     let retry = |case: &Case| {
@@ -46,7 +52,7 @@ pub(super) fn failed_seeds(cases: &[Case], earlier: &[SuiteRunRecord]) -> Vec<Jo
             last.iter().find(|run| matches!(run.exit(), Exit::Invalid | Exit::NotRecovered));
         Some(job(case, failed?.seed))
     };
-    cases.iter().filter_map(retry).collect()
+    cases.iter().filter(|case| fixed_seed(case).is_none()).filter_map(retry).collect()
 }
 
 /// The seeds of each round, derived from the seed of the suite.
@@ -54,8 +60,8 @@ pub(super) struct Rounds {
     cases: Vec<Case>,
     seed: u64,
     next: u64,
-    /// The cases and seeds of the first `known_runs` runs of the suite.
-    finished: BTreeSet<(String, u64)>,
+    /// The cases and slots of the first `known_runs` runs of the suite.
+    finished: BTreeSet<(String, String)>,
     known_runs: usize,
 }
 
@@ -68,8 +74,11 @@ impl Rounds {
     /// suite was interrupted, and a second run would overwrite the folder.
     pub(super) fn without_finished(&mut self, mut jobs: Vec<Job>, runs: &[RunRecord]) -> Vec<Job> {
         let new = &runs[std::mem::replace(&mut self.known_runs, runs.len())..];
-        self.finished.extend(new.iter().map(|run| (run.case.clone(), run.seed)));
-        jobs.retain(|job| !self.finished.contains(&(job.name.clone(), job.seed)));
+        self.finished.extend(new.iter().map(|run| match run.slot.as_str() {
+            "" => (run.case.clone(), slot(&run.case, run.seed)),
+            slot => (run.case.clone(), slot.to_owned()),
+        }));
+        jobs.retain(|job| !self.finished.contains(&(job.name.clone(), job.slot.clone())));
         jobs
     }
 
@@ -83,6 +92,12 @@ impl Rounds {
             let planned = case.spec.clone().duration(case.spec.time_limit.min(PLANNED_MAX));
             for number in 0..u64::from(case.record.seeds) {
                 let which = round * u64::from(case.record.seeds) + number;
+                if let Some(seed) = fixed_seed(case) {
+                    let mut job = job(case, seed);
+                    job.slot.extend((which > 0).then(|| format!(".{}", which + 1)));
+                    jobs.push(job);
+                    continue;
+                }
                 let seed =
                     stream_seed(self.seed, &format!("{} {which}", case.record.id)) % SEED_LIMIT;
                 jobs.push(job(case, conclusive_seed(&planned, seed)));
@@ -131,6 +146,18 @@ mod tests {
             case.record.id = "--step=kill ".repeat(40) + end;
             std::fs::create_dir(folder.path().join(job(&case, 1).slot)).unwrap();
         }
+    }
+
+    #[test]
+    fn a_fixed_seed_names_each_run_and_an_interrupted_round_continues() {
+        let record = CaseRecord::new("set", "kill", &[], vec!["--seed=1".to_owned()], 3);
+        let mut rounds = Rounds::new(vec![Case::new(record).unwrap()], 7);
+        let jobs = rounds.next_round(None);
+        assert!(jobs.iter().all(|job| (job.seed, job.spec.seed) == (1, Some(1))));
+        let Job { name: case, slot, seed, .. } = jobs[1].clone();
+        let due = rounds
+            .without_finished(jobs, &[RunRecord { case, slot, seed, ..RunRecord::default() }]);
+        assert_eq!(Vec::from_iter(due.iter().map(|job| &job.slot)), ["set_kill-1", "set_kill-1.3"]);
     }
 
     #[test]

@@ -6,6 +6,7 @@ use runner::run::records::own_files::claim;
 
 use super::record::Record;
 use crate::executor::folder::CampaignFolder;
+use crate::render::links::{Link, rewrite_links};
 
 /// The path of the sample report in the folder of a suite run.
 pub(super) const FILE: &str = "sample/report.html";
@@ -20,11 +21,7 @@ pub(super) fn copy_sample_report(
     let folder = night.path.join(run.folder.as_deref().unwrap_or_default());
     let Ok(page) = std::fs::read_to_string(folder.join("report.html")) else { return Ok(None) };
     let path = claim(night.path.join(FILE))?;
-    files::write_atomically(&path, without_file_links(&page).as_bytes())?;
+    // The copy has no history or logs beside it.
+    files::write_atomically(&path, rewrite_links(&page, |_| Link::Remove).as_bytes())?;
     Ok(Some(format!("{}, seed {}", run.case, run.seed)))
-}
-
-/// Removes all links except those within the page, because the copy has no history or logs beside it.
-fn without_file_links(page: &str) -> String {
-    page.replace("<a href=\"", "<a data-file=\"").replace("<a data-file=\"#", "<a href=\"#")
 }

@@ -3,17 +3,9 @@
 use std::io;
 use std::path::{Component, Path, PathBuf};
 
+pub(super) const HTML: &str = "text/html; charset=utf-8";
 /// Largest file that is served.
 const SIZE_MAX: u64 = 512 << 20;
-
-/// The file or folder at a URL.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) enum Found {
-    /// A file, with its content type.
-    File(PathBuf, &'static str),
-    /// A folder, with the names of its entries; those of folders end with a slash.
-    Folder(Vec<String>),
-}
 
 /// The reason why a URL has no file that can be served.
 #[derive(Debug, thiserror::Error)]
@@ -29,22 +21,10 @@ pub(super) enum NotServed {
     Read(#[from] io::Error),
 }
 
-/// Finds a path below `root`, which must not contain links.
-pub(super) fn find(root: &Path, path: &str) -> Result<Found, NotServed> {
+/// Finds a file below `root`, which must not contain links. Returns its canonical path and its content type.
+pub(super) fn find(root: &Path, path: &str) -> Result<(PathBuf, &'static str), NotServed> {
     let real = resolve(root, path)?;
     let metadata = std::fs::metadata(&real)?;
-    if metadata.is_dir() {
-        let mut names: Vec<String> = std::fs::read_dir(&real)?
-            .flatten()
-            .map(|entry| {
-                let name = entry.file_name().to_string_lossy().into_owned();
-                if entry.path().is_dir() { format!("{name}/") } else { name }
-            })
-            .filter(|name| is_public(name.trim_end_matches('/')))
-            .collect();
-        names.sort();
-        return Ok(Found::Folder(names));
-    }
     // Reading a pipe or a device might never end.
     if !metadata.is_file() {
         return Err(NotServed::Missing);
@@ -53,7 +33,7 @@ pub(super) fn find(root: &Path, path: &str) -> Result<Found, NotServed> {
         return Err(NotServed::TooLarge);
     }
     let content = content_type(&real);
-    Ok(Found::File(real, content))
+    Ok((real, content))
 }
 
 /// Whether a file name may be served. Other users of this machine can reach the server, and the files that a run has
@@ -84,7 +64,7 @@ fn content_type(path: &Path) -> &'static str {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let is_of_node = path.components().any(|part| part.as_os_str() == "nodes");
     match name.rsplit_once('.').map(|(_, extension)| extension) {
-        Some("html") if !is_of_node => "text/html; charset=utf-8",
+        Some("html") if !is_of_node => HTML,
         Some("json") => "application/json",
         Some("xml") => "application/xml",
         Some("jsonl" | "txt" | "log" | "toml") => "text/plain; charset=utf-8",
@@ -130,17 +110,14 @@ mod tests {
     #[test]
     fn files_are_found_also_by_links_that_stay_inside() {
         let (_outer, root) = folder();
-        let page = "text/html; charset=utf-8";
         let real = root.join("a/report.html");
-        assert_eq!(find(&root, "latest/report.html").unwrap(), Found::File(real, page));
-        let names = vec!["nodes/".to_owned(), "report.html".to_owned()];
-        assert_eq!(find(&root, "a/").unwrap(), Found::Folder(names));
+        assert_eq!(find(&root, "latest/report.html").unwrap(), (real, HTML));
     }
 
     #[test]
     fn what_a_node_wrote_is_never_markup() {
         let (_outer, root) = folder();
         let found = find(&root, "a/nodes/n1/x.html").unwrap();
-        assert!(matches!(found, Found::File(_, "application/octet-stream")));
+        assert_eq!(found.1, "application/octet-stream");
     }
 }

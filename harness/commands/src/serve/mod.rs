@@ -1,10 +1,5 @@
-//! `harness serve`: shows the runs of a results folder in a local browser.
-//!
-//! ```text
-//! browser ──> router ──┬─ /          listing: search, filters, links ── page
-//!                      ├─ /compare   two groups of runs ── comparison
-//!                      └─ /files/... reports, histories, logs ── files
-//! ```
+//! `harness serve`: delivers the [site](crate::site) of a results folder to a local browser, with all runs, and
+//! compares groups of runs at `/compare`.
 //!
 //! Invariants: the server listens on the loopback address only, and answers only requests that
 //! address it by a loopback name, so a page of another origin cannot use it (DNS rebinding). It
@@ -13,9 +8,6 @@
 
 mod command;
 mod files;
-mod listing;
-mod page;
-mod query;
 mod router;
 
 pub use command::ServeArgs;

@@ -2,28 +2,39 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use axum::Router;
-use axum::body::Body;
 use axum::extract::{Path as UrlPath, RawQuery, Request, State};
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::get;
 use campaign::comparison::{self, Group};
+use campaign::executor::file_tree::entries;
+use campaign::executor::folder::INDEX;
+use campaign::render::page::encode_path;
+use maud::html;
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
-use super::files::{self, Found, NotServed};
-use super::listing::Listing;
-use super::page;
-use super::query::Query;
+use super::files::{self, HTML, NotServed};
+use crate::site::listing::Listing;
+use crate::site::page::{self, Edition};
+use crate::site::{REPORT, RUN_LIST, Site};
 
 /// Maximum number of concurrent comparisons, because each reads whole histories.
 const COMPARISONS_MAX: usize = 1;
+/// Maximum number of runs on one side of a comparison. Further runs are ignored.
+const COMPARED_RUNS_MAX: usize = 250;
+
+/// The folders of all campaigns with their modification times, which change whenever a record is replaced.
+type Stamp = Vec<(PathBuf, Option<SystemTime>)>;
 
 struct Served {
     root: PathBuf,
-    listing: Listing,
+    site: Mutex<Option<(Stamp, Arc<Site>)>>,
+    listing: Mutex<Listing>,
     comparisons: Semaphore,
 }
 
@@ -31,15 +42,14 @@ struct Served {
 pub(super) fn router(root: PathBuf, port: u16) -> Router {
     let served = Arc::new(Served {
         root,
-        listing: Listing::default(),
+        site: Mutex::default(),
+        listing: Mutex::default(),
         comparisons: Semaphore::new(COMPARISONS_MAX),
     });
     Router::new()
-        .route("/", get(list))
+        .route("/", get(async |state| file(state, UrlPath(INDEX.to_owned())).await))
         .route("/compare", get(compare))
-        .route("/files/", get(root_folder))
-        .route("/files/{*path}", get(file))
-        .fallback(async || problem(StatusCode::NOT_FOUND, "there is no page at this address"))
+        .route("/{*path}", get(file))
         .layer(middleware::from_fn(move |request, next| guard(port, request, next)))
         .with_state(served)
 }
@@ -58,7 +68,7 @@ async fn guard(port: u16, request: Request, next: Next) -> Response {
     headers.insert(header::X_FRAME_OPTIONS, HeaderValue::from_static("DENY"));
     headers.insert(header::REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    // Pages of the server have no scripts. Reports have their own, stricter policy.
+    // Each page also has a policy of its own, which may be stricter.
     headers.insert(
         header::CONTENT_SECURITY_POLICY,
         HeaderValue::from_static(
@@ -69,38 +79,36 @@ async fn guard(port: u16, request: Request, next: Next) -> Response {
     response
 }
 
-async fn list(State(served): State<Arc<Served>>, RawQuery(query): RawQuery) -> Response {
-    let query = Query::parse(&query.unwrap_or_default());
-    blocking(move || {
-        let runs = served.listing.read(&served.root);
-        html(StatusCode::OK, page::list(&runs, &query))
-    })
-    .await
+async fn file(State(served): State<Arc<Served>>, UrlPath(path): UrlPath<String>) -> Response {
+    blocking(move || served.show(&path)).await
 }
 
 async fn compare(State(served): State<Arc<Served>>, RawQuery(query): RawQuery) -> Response {
-    let query = Query::parse(&query.unwrap_or_default());
     let Ok(_permit) = served.comparisons.acquire().await else {
         return problem(StatusCode::SERVICE_UNAVAILABLE, "the server is shutting down");
     };
-    let root = served.root.clone();
+    let served = served.clone();
     blocking(move || {
-        match group(&root, &query, "a").and_then(|a| Ok((a, group(&root, &query, "b")?))) {
+        let group = |side| group(&served.root, query.as_deref().unwrap_or_default(), side);
+        Ok(match group("a").and_then(|a| Ok((a, group("b")?))) {
             Ok((a, b)) => {
-                html(StatusCode::OK, comparison::render(&comparison::compare_groups(&a, &b)))
+                let page = comparison::render(&comparison::compare_groups(&a, &b));
+                served.publish(&*served.site()?, "compare", &page)
             }
             Err(why) => problem(StatusCode::BAD_REQUEST, &why),
-        }
+        })
     })
     .await
 }
 
-fn group(root: &Path, query: &Query, side: &str) -> Result<Group, String> {
+/// The runs that a query such as `a=RUN&a=RUN&b=RUN` selects for one side.
+fn group(root: &Path, query: &str, side: &str) -> Result<Group, String> {
     let mut folders = Vec::new();
     let mut names = Vec::new();
-    for path in query.all(side) {
-        folders.push(files::resolve(root, path).map_err(|error| format!("{path}: {error}"))?);
-        names.push(path.to_owned());
+    let paths = form_urlencoded::parse(query.as_bytes()).filter(|(name, _)| name == side);
+    for (_, path) in paths.take(COMPARED_RUNS_MAX) {
+        folders.push(files::resolve(root, &path).map_err(|error| format!("{path}: {error}"))?);
+        names.push(path.into_owned());
     }
     let letter = side.to_uppercase();
     if folders.is_empty() {
@@ -113,49 +121,85 @@ fn group(root: &Path, query: &Query, side: &str) -> Result<Group, String> {
     Group::of(name, &folders).map_err(|error| error.to_string())
 }
 
-async fn root_folder(State(served): State<Arc<Served>>) -> Response {
-    blocking(move || show(&served.root, "")).await
+impl Served {
+    /// The site, which is read again if a campaign has changed.
+    fn site(&self) -> anyhow::Result<Arc<Site>> {
+        let folders =
+            |folder: &PathBuf| entries(folder, std::fs::FileType::is_dir).unwrap_or_default();
+        let stamp = Stamp::from_iter(folders(&self.root).iter().flat_map(folders).map(|folder| {
+            let modified = folder.metadata().and_then(|metadata| metadata.modified()).ok();
+            (folder, modified)
+        }));
+        let mut known = self.site.lock();
+        if let Some((_, site)) = known.as_ref().filter(|(read, _)| *read == stamp) {
+            return Ok(site.clone());
+        }
+        Ok(known.insert((stamp, Arc::new(Site::read(&self.root)?))).1.clone())
+    }
+
+    fn show(&self, path: &str) -> anyhow::Result<Response> {
+        let stored = match files::find(&self.root, path) {
+            Ok((file, content)) if content != HTML => {
+                return Ok(
+                    ([(header::CONTENT_TYPE, content)], std::fs::read(file)?).into_response()
+                );
+            }
+            stored => stored,
+        };
+        let site = self.site()?;
+        let runs = || self.listing.lock().read(&self.root);
+        let page = match (path, site.rendered(path), stored) {
+            (INDEX, ..) => page::start(&site, &runs(), Edition::Served),
+            (RUN_LIST, ..) => page::run_list(&site, &runs(), Edition::Served),
+            (_, Some(page), _) if path.ends_with(".html") => page.to_owned(),
+            (.., Ok((file, _))) => String::from_utf8_lossy(&std::fs::read(file)?).into_owned(),
+            (.., Err(error)) => {
+                return Ok(self.page_of_folder(path).unwrap_or_else(|| refusal(&error)));
+            }
+        };
+        Ok(self.publish(&site, path, &page))
+    }
+
+    /// Redirects from a folder, such as `latest`, to its page.
+    fn page_of_folder(&self, path: &str) -> Option<Response> {
+        let find = |name| files::find(&self.root, &format!("{path}/{name}")).ok();
+        let (file, _) = [INDEX, REPORT].into_iter().find_map(find)?;
+        let page = encode_path(file.strip_prefix(&self.root).ok()?.to_str()?);
+        Some(Redirect::to(&format!("/{page}")).into_response())
+    }
+
+    fn publish(&self, site: &Site, path: &str, page: &str) -> Response {
+        html(
+            StatusCode::OK,
+            site.publish(path, page, &|path| files::find(&self.root, path).is_ok()),
+        )
+    }
 }
 
-async fn file(State(served): State<Arc<Served>>, UrlPath(path): UrlPath<String>) -> Response {
-    blocking(move || show(&served.root, &path)).await
-}
-
-fn show(root: &Path, path: &str) -> Response {
-    match files::find(root, path) {
-        Ok(Found::File(real, content)) => match std::fs::read(real) {
-            Ok(bytes) => ([(header::CONTENT_TYPE, content)], Body::from(bytes)).into_response(),
-            Err(error) => problem(StatusCode::INTERNAL_SERVER_ERROR, &error.to_string()),
-        },
-        // Relative links of a page need the slash.
-        Ok(Found::Folder(_)) if !path.is_empty() && !path.ends_with('/') => {
-            Redirect::to(&format!("/files/{}/", campaign::render::page::encode_path(path)))
-                .into_response()
-        }
-        Ok(Found::Folder(names)) => match names.iter().find(|name| *name == "report.html") {
-            Some(report) => Redirect::to(report).into_response(),
-            None => html(StatusCode::OK, page::folder(path, &names)),
-        },
-        Err(error @ NotServed::Missing) => problem(StatusCode::NOT_FOUND, &error.to_string()),
-        Err(error @ NotServed::TooLarge) => {
-            problem(StatusCode::PAYLOAD_TOO_LARGE, &error.to_string())
-        }
-        Err(error @ NotServed::Read(_)) => {
-            problem(StatusCode::INTERNAL_SERVER_ERROR, &error.to_string())
+async fn blocking(work: impl FnOnce() -> anyhow::Result<Response> + Send + 'static) -> Response {
+    match tokio::task::spawn_blocking(work).await {
+        Ok(Ok(response)) => response,
+        Ok(Err(error)) => problem(StatusCode::INTERNAL_SERVER_ERROR, &format!("{error:#}")),
+        Err(_) => {
+            problem(StatusCode::INTERNAL_SERVER_ERROR, "the server failed to render this page")
         }
     }
 }
 
-async fn blocking(work: impl FnOnce() -> Response + Send + 'static) -> Response {
-    tokio::task::spawn_blocking(work).await.unwrap_or_else(|_| {
-        problem(StatusCode::INTERNAL_SERVER_ERROR, "the server failed to render this page")
-    })
+fn refusal(error: &NotServed) -> Response {
+    let status = match error {
+        NotServed::Missing => StatusCode::NOT_FOUND,
+        NotServed::TooLarge => StatusCode::PAYLOAD_TOO_LARGE,
+        NotServed::Read(_) => StatusCode::INTERNAL_SERVER_ERROR,
+    };
+    problem(status, &error.to_string())
 }
 
 fn html(status: StatusCode, page: String) -> Response {
-    (status, [(header::CONTENT_TYPE, "text/html; charset=utf-8")], page).into_response()
+    (status, [(header::CONTENT_TYPE, HTML)], page).into_response()
 }
 
 fn problem(status: StatusCode, what: &str) -> Response {
-    html(status, page::error_page(status.canonical_reason().unwrap_or("Problem"), what))
+    let text = html! { (report::words::capitalise(what)) ". " a href="/" { "All results" } };
+    html(status, page::notice(status.canonical_reason().unwrap_or("Problem"), text))
 }

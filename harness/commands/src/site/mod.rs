@@ -1,180 +1,153 @@
-//! The subcommand `site`.
+//! The web site of a folder of results. The subcommand `site` writes it into a folder, and `serve` delivers it.
+//!
+//! ```text
+//! index.html ─┬─ SUITE/index.html, SUITE/trends.html
+//!             ├─ SUITE/DATE/index.html ─┬─ findings/1.html ── runs/…/report.html
+//!             ├─ hunt/DATE/index.html ──┘
+//!             └─ runs.html ── …/report.html
+//! ```
+//!
+//! A page has the same path in the site as in the results. The two commands differ only in the stored files that
+//! they include: `serve` has all runs, and `site` the failed runs of suites and searches that fit into its size limit.
+//! Every page passes through [`Site::publish`], so also those of earlier releases link upwards and have no dead link.
 
+mod export;
 mod install;
-mod page;
+pub(crate) mod listing;
+pub(crate) mod page;
 
-use std::cmp::Reverse;
-use std::path::{Path, PathBuf};
+use std::collections::BTreeMap;
+use std::path::Path;
 
-use campaign::executor::disk_space::spare_bytes;
-use campaign::executor::exported::{self, ExportOptions, FileKind};
-use campaign::executor::file_tree::{create_folder, groups, is_below, no_results, remove_folder};
-use campaign::executor::folder::{CampaignFolders, FolderLock, RUNS};
+use campaign::executor::archive::CampaignGroup;
+use campaign::executor::file_tree::{groups, is_below};
+use campaign::executor::folder::{CampaignFolders, INDEX};
+use campaign::render::links::{Link, rewrite_links};
 use campaign::{search, suites};
-use clap::Args;
-use platform::output;
-use record::program;
-use report::exit_code::Tally;
-use report::{files, words};
-use runner::run::records::own_files::{self, OwnFile};
-use runner::usage::{BadUsage, bytes};
 
-use self::page::Group;
+pub use self::export::{SiteArgs, run};
 
-/// Options of `site`.
-#[derive(Debug, Args)]
-pub struct SiteArgs {
-    /// Folder with the results
-    #[arg(default_value = "results")]
-    results: PathBuf,
-    /// Folder for the site; an earlier site in it is replaced
-    #[arg(long, default_value = "site", value_name = "FOLDER")]
-    out: PathBuf,
-    /// Size limit of the site; repetitions are left out first, then the oldest failed runs
-    #[arg(long, default_value = "450MiB", value_parser = bytes, value_name = "SIZE")]
-    max_size: usize,
+/// The page that lists the runs.
+pub(crate) const RUN_LIST: &str = "runs.html";
+pub(crate) const REPORT: &str = "report.html";
+/// The page of a campaign that stands in for the reports of its missing runs.
+const NO_REPORT: &str = "no-report.html";
+
+/// The suite runs and searches in a folder of results. All paths are relative to that folder.
+pub(crate) struct Site {
+    groups: Vec<CampaignGroup>,
+    /// The files that are rendered from records, by their paths.
+    rendered: BTreeMap<String, String>,
+    /// The failed runs of all campaigns, by their folders.
+    failed_runs: BTreeMap<String, FailedRun>,
 }
 
-/// Exports the site. An earlier one is replaced only when the new one is complete.
-pub fn run(args: &SiteArgs) -> anyhow::Result<Tally> {
-    let names = groups(&args.results)?;
-    let out = args.out.canonicalize().or_else(|_| std::path::absolute(&args.out))?;
-    let draft = out.with_added_extension("draft");
-    for folder in [&out, &draft] {
-        install::check_site(folder, &args.results)?;
-    }
-    let _lock = FolderLock::create(&draft)?;
-    install::clear_draft(&draft)?;
-    let summary = export(args, names, &draft)
-        .and_then(|summary| install::install(&draft, &out).map(|()| summary));
-    // A draft that stays behind must not hide the first error.
-    let _ = remove_folder(&draft);
-    output::result(&format!("{}index       {}\n", summary?, args.out.join("index.html").display()));
-    Ok(Tally::single_success())
+struct FailedRun {
+    /// The path of the [`NO_REPORT`] page of its campaign.
+    stand_in: String,
+    /// The path of the page of its first finding.
+    finding: Option<String>,
 }
 
-/// Writes the site into a new folder. Returns the lines for the terminal.
-fn export(args: &SiteArgs, names: Vec<String>, site: &Path) -> anyhow::Result<String> {
-    let groups = export_pages(&args.results, names, site)?;
-    let mut runs = runs_by_priority(&groups);
-    let write_index = |left_out: usize| {
-        files::write_atomically(&site.join("index.html"), page::index(&groups, left_out).as_bytes())
-    };
-    let site_size = || install::size(site);
+impl Site {
+    pub(crate) fn read(results: &Path) -> anyhow::Result<Site> {
+        let mut all = Vec::new();
+        for name in groups(results)? {
+            let folder = CampaignFolders::new(results, &name)?;
+            all.extend([suites::archive::read(&folder)?, search::archive::read(&folder)]);
+        }
+        all.retain(|group| !group.campaigns.is_empty());
+        all.sort_by_key(|group| !group.is_suite);
 
-    // First the complete site without any run, so that every link has a target.
-    write_index(runs.len())?;
-    for group in &groups {
-        for night in &group.nights {
-            let folder = site.join(&group.name).join(&night.name);
-            let placeholder = page::no_report(night.job_url.as_deref());
-            for run in night.runs.iter().chain(&night.further_runs).filter(|run| is_below(run)) {
-                create_folder(&folder.join(run))?;
-                files::write_atomically(
-                    &folder.join(run).join("report.html"),
-                    placeholder.as_bytes(),
-                )?;
+        let (mut rendered, mut failed_runs) = (BTreeMap::new(), BTreeMap::new());
+        for CampaignGroup { name, campaigns, rendered: files, .. } in &mut all {
+            rendered.extend(files.drain(..).map(|(path, text)| (format!("{name}/{path}"), text)));
+            for campaign in campaigns {
+                // The paths come from a record, which may be from another machine.
+                campaign.runs.retain(|run| is_below(run));
+                campaign.further_runs.retain(|run| is_below(run));
+                let path = |path: &str| format!("{name}/{}/{path}", campaign.name);
+                for run in campaign.runs.iter().chain(&campaign.further_runs) {
+                    let finding = campaign.findings.iter().find(|(_, runs)| runs.contains(run));
+                    let finding = finding.map(|(page, _)| path(page));
+                    failed_runs.insert(path(run), FailedRun { stand_in: path(NO_REPORT), finding });
+                    let stand_in = || page::no_report(campaign.job_url.as_deref());
+                    rendered.entry(path(NO_REPORT)).or_insert_with(stand_in);
+                }
             }
         }
+        Ok(Site { groups: all, rendered, failed_runs })
     }
-    let pages = site_size()?;
-    let mut free = (args.max_size as u64).checked_sub(pages).ok_or_else(|| {
-        BadUsage(format!(
-            "the pages alone need {} bytes, more than --max-size\n\
-             hint: `{} prune --keep NUMBER` removes old results",
-            words::count(pages),
-            program::command()
-        ))
-    })?;
-    runs.retain(|run| !is_only_recorded(&args.results, run));
-    let mut left_out = 0;
-    for run in &runs {
-        match run_files(&args.results, run, site, free) {
-            Ok((files, size)) => {
-                let usual = ExportOptions::default();
-                files
-                    .iter()
-                    .try_for_each(|file| exported::copy(file, &args.results, site, &usual))?;
-                free -= size;
-            }
-            Err(reason) => {
-                output::note(&format!("warning: {} is left out: {reason:#}", run.display()));
-                left_out += 1;
-            }
-        }
-    }
-    write_index(left_out)?;
-    Ok(format!(
-        "results     {}\nfailed runs {} exported, {left_out} left out\n\
-         size        {} bytes\n",
-        groups.iter().map(|group| group.nights.len()).sum::<usize>(),
-        runs.len() - left_out,
-        words::count(site_size()?),
-    ))
-}
 
-fn export_pages(results: &Path, names: Vec<String>, site: &Path) -> anyhow::Result<Vec<Group>> {
-    let mut suites = Vec::new();
-    let mut searches = Vec::new();
-    for name in names {
-        let from = CampaignFolders::new(results, &name)?;
-        let to = CampaignFolders::new(site, &name)?;
-        let nights = suites::archive::export(&from, &to)?;
-        suites.push(Group { name: name.clone(), is_suite: true, nights });
-        searches.push(Group {
-            name,
-            is_suite: false,
-            nights: search::archive::export(&from, &to)?,
+    /// The content of the file at `path`, if it is rendered from records.
+    pub(crate) fn rendered(&self, path: &str) -> Option<&str> {
+        self.rendered.get(path).map(String::as_str)
+    }
+
+    /// Prepares the HTML `page` for its `path` in the site: adds links to the pages above it, and removes the
+    /// links to missing files. `is_stored` tells whether the site includes a file of the results.
+    pub(crate) fn publish(
+        &self,
+        path: &str,
+        page: &str,
+        is_stored: &dyn Fn(&str) -> bool,
+    ) -> String {
+        let exists = |path: &str| {
+            [INDEX, RUN_LIST].contains(&path) || self.rendered.contains_key(path) || is_stored(path)
+        };
+        let to_root = "../".repeat(path.matches('/').count());
+        let page = rewrite_links(page, |link| match resolve(path, link) {
+            Some(target) if exists(&target) => Link::Keep,
+            target => match target.and_then(|target| self.failed_run_of(&target)) {
+                Some(run) => Link::Redirect(format!("{to_root}{}", run.stand_in)),
+                None => Link::Remove,
+            },
         });
+        let mut above = self.pages_above(path);
+        above.retain(|(_, target)| target != path && exists(target));
+        page::with_navigation(&page, &to_root, &above)
     }
-    let groups: Vec<Group> =
-        suites.into_iter().chain(searches).filter(|group| !group.nights.is_empty()).collect();
-    anyhow::ensure!(!groups.is_empty(), no_results(results));
-    Ok(groups)
+
+    /// The failed run whose report has this path.
+    fn failed_run_of(&self, report: &str) -> Option<&FailedRun> {
+        self.failed_runs.get(report.strip_suffix(REPORT)?.strip_suffix('/')?)
+    }
+
+    /// The names and paths of the pages that may lie above `path`, from the start page downwards.
+    fn pages_above(&self, path: &str) -> Vec<(String, String)> {
+        let mut pages = vec![("Results".to_owned(), INDEX.to_owned())];
+        for (end, _) in path.match_indices('/') {
+            let name = path[..end].rsplit('/').next().unwrap_or_default();
+            let name = match path[..end].split_once('/') {
+                Some((search::GROUP, name)) => format!("Search {name}"),
+                _ => name.to_owned(),
+            };
+            pages.push((name, format!("{}/{INDEX}", &path[..end])));
+        }
+        match self.failed_run_of(path).and_then(|run| run.finding.as_ref()) {
+            Some(finding) => {
+                let number = finding.rsplit(['/', '.']).nth(1).unwrap_or_default();
+                pages.push((format!("Finding {number}"), finding.clone()));
+            }
+            None if Path::new(path).ends_with(REPORT) => {
+                pages.insert(1, ("Runs".to_owned(), RUN_LIST.to_owned()))
+            }
+            None => {}
+        }
+        pages
+    }
 }
 
-/// The folders of all failed runs, relative to the results: the first run of each failure, newest campaign first, and
-/// then the further runs.
-fn runs_by_priority(groups: &[Group]) -> Vec<PathBuf> {
-    let mut ranked = Vec::new();
-    for group in groups {
-        for night in &group.nights {
-            let folder = Path::new(&group.name).join(&night.name);
-            for (is_further, runs) in [(false, &night.runs), (true, &night.further_runs)] {
-                let rank = (is_further, Reverse(&night.age));
-                let runs = runs.iter().filter(|run| is_below(run));
-                ranked.extend(runs.map(|run| (rank, folder.join(run))));
-            }
+/// The path in the site to which the relative `link` on the page at `path` leads. `None` if it leaves the site.
+fn resolve(path: &str, link: &str) -> Option<String> {
+    let mut parts = Vec::from_iter(path.split('/'));
+    parts.pop();
+    for part in link.split('/') {
+        match part {
+            "." => {}
+            ".." => _ = parts.pop()?,
+            name => parts.push(name),
         }
     }
-    ranked.sort_by_key(|(rank, _)| *rank);
-    ranked.into_iter().map(|(_, run)| run).collect()
-}
-
-/// Whether the campaign of this run has no run folders at all, as in an archive that keeps only records.
-fn is_only_recorded(results: &Path, run: &Path) -> bool {
-    let night: PathBuf = run.iter().take(2).collect();
-    !results.join(night).join(RUNS).exists()
-}
-
-/// The files of a run, and the bytes that they add to the site, if these are at most `free`.
-fn run_files(
-    results: &Path,
-    run: &Path,
-    site: &Path,
-    free: u64,
-) -> anyhow::Result<(Vec<OwnFile>, u64)> {
-    let run = results.join(run);
-    anyhow::ensure!(run.is_dir(), "its folder is gone");
-    let mut files = own_files::list_below(&run);
-    files.retain(|file| file.owner == run && exported::kind(file) == Some(FileKind::Run));
-    files.retain(|file| file.path().is_file());
-    let size = install::size_of(&Vec::from_iter(files.iter().map(OwnFile::path)), results)?;
-    anyhow::ensure!(size <= spare_bytes(site), "the disk is nearly full");
-    anyhow::ensure!(
-        size <= free,
-        "the run's {} bytes do not fit into --max-size",
-        words::count(size)
-    );
-    Ok((files, size))
+    Some(parts.join("/"))
 }

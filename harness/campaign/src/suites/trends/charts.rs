@@ -31,6 +31,8 @@ pub(super) struct Point<'a> {
     /// `None` if the suite run did not measure the metric.
     pub(super) series: Option<&'a Series>,
     pub(super) is_regression: bool,
+    /// Whether a run of the case failed in the suite run.
+    pub(super) has_failed: bool,
 }
 
 /// The first and the third quartile.
@@ -55,7 +57,7 @@ pub(super) fn trend(metric: &str, kind: Kind, points: &[Point<'_>]) -> Markup {
                     / kind.value(highest.unwrap_or_default().max(1))) as u64
         }
     };
-    let [mut line, mut dots, mut bars, mut crosses] = [const { String::new() }; 4];
+    let [mut line, mut dots, mut bars, mut crosses, mut squares] = [const { String::new() }; 5];
     for (position, point) in (0..).zip(points) {
         let Some(series) = point.series else { continue };
         let x = LEFT + (RIGHT - LEFT) * (2 * position + 1) / (2 * points.len() as u64);
@@ -63,6 +65,9 @@ pub(super) fn trend(metric: &str, kind: Kind, points: &[Point<'_>]) -> Markup {
         let median = y(series.median());
         line += &format!("{x},{median} ");
         bars += &format!("M{x} {low}V{high}");
+        if point.has_failed {
+            squares += &format!("M{x} {median}m-6-6h12v12h-12z");
+        }
         if point.is_regression {
             crosses += &format!("M{x} {median}m-4-4l8 8m0-8l-8 8");
         } else {
@@ -76,6 +81,7 @@ pub(super) fn trend(metric: &str, kind: Kind, points: &[Point<'_>]) -> Markup {
             @if values().any(|value| value >= NOT_SERVED) { text x="0" y=(ABOVE + 4) { "not served" } }
             path.spread d=(bars) {}
             polyline.medians points=(line) {}
+            path.failed d=(squares) {}
             path.nights d=(dots) {}
             path.crosses d=(crosses) {}
             @if let [first, _, ..] = points { text x=(LEFT) y=(LABELS) { (first.night) } }

@@ -5,6 +5,7 @@ mod charts;
 use std::collections::BTreeSet;
 
 use maud::{Markup, html};
+use report::exit_code::Exit;
 use report::metrics::Phase;
 use report::words;
 use systems::seed::stream_seed;
@@ -54,7 +55,11 @@ pub(super) fn render<'a>(suite: &str, nights: impl Iterator<Item = Named<'a>>) -
             p.summary {
                 (words::format_count(cases.len() as u64, "case")) " in " (words::format_count(nights.len() as u64, "suite run")) ". "
                 "A dot is the median of the samples of one suite run, its bar covers their middle \
-                 half, and ✕ marks a regression."
+                 half, and ✕ marks a regression. A red square marks a suite run in which the case failed."
+            }
+            p.note {
+                "Each latency here is of all scheduled operations, and one that failed counts as slower \
+                 than any other. The p99 in reports and tables is of successful operations only."
             }
         }
         section.trends {
@@ -71,12 +76,19 @@ struct Case<'a> {
     nights: &'a [Named<'a>],
     /// The metrics of the case in the first of `nights`.
     metrics: &'a CaseMetrics,
+    /// For each of `nights`, whether a run of the case had a failure that is not accepted.
+    failed: Vec<bool>,
 }
 
 impl<'a> Case<'a> {
     fn new(name: &'a str, nights: &'a [Named<'a>]) -> Option<Case<'a>> {
         let newest = nights.iter().position(|it| it.record.metrics.contains_key(name))?;
+        let has_failed = |night: &Named<'_>| {
+            let mut runs = night.record.runs_of(name).filter(|run| run.accepted.is_none());
+            runs.any(|run| matches!(run.exit(), Exit::Invalid | Exit::NotRecovered))
+        };
         Some(Case {
+            failed: nights[newest..].iter().map(has_failed).collect(),
             name,
             nights: &nights[newest..],
             metrics: &nights[newest].record.metrics[name],
@@ -107,6 +119,7 @@ impl<'a> Case<'a> {
             details open[is_open] {
                 summary {
                     (self.name) " " span.muted { (self.metrics.inputs.text("world")) }
+                    @if self.failed[0] { " " span.invalid.cell-verdict { "□ failed" } }
                     @if self.has_regression() { " " span.invalid.cell-verdict { "✕ regression" } }
                 }
                 div.trend-charts id=(anchor(self.name)) {
@@ -126,7 +139,8 @@ impl<'a> Case<'a> {
     }
 
     fn trend(&self, metric: &str, kind: Kind) -> Markup {
-        let points = self.nights.iter().rev().map(|night| Point {
+        let points = self.nights.iter().zip(&self.failed).rev().map(|(night, &has_failed)| Point {
+            has_failed,
             night: night.name,
             series: night.record.metrics.get(self.name).and_then(|case| case.series.get(metric)),
             is_regression: self.is_regression(night, metric),
@@ -134,16 +148,17 @@ impl<'a> Case<'a> {
         charts::trend(metric, kind, &Vec::from_iter(points))
     }
 
-    /// The latency histogram of the newest suite run, against the last earlier one without a regression of this case.
+    /// The latency histogram of the newest suite run, against the last earlier one in which this case neither failed nor regressed.
     fn histogram(&self) -> Markup {
         let whole_run = Phase::All.to_string();
         let Some(now) = self.metrics.histograms.get(&whole_run) else { return html! {} };
-        let is_good = |night: &&Named<'_>| {
-            night.record.changes.regressions.iter().all(|it| it.case != self.name)
+        let is_good = |(night, has_failed): &(&Named<'_>, &bool)| {
+            !**has_failed && night.record.changes.regressions.iter().all(|it| it.case != self.name)
         };
-        let before = self.nights[1..].iter().filter(is_good).find_map(|night| {
-            Some((night.name, night.record.metrics.get(self.name)?.histograms.get(&whole_run)?))
-        });
+        let before =
+            self.nights.iter().zip(&self.failed).skip(1).filter(is_good).find_map(|(night, _)| {
+                Some((night.name, night.record.metrics.get(self.name)?.histograms.get(&whole_run)?))
+            });
         html! {
             figure {
                 figcaption {
