@@ -31,6 +31,35 @@ pub fn command() -> String {
     quoted(&called)
 }
 
+/// `command` as a page prints it, which is read on other machines too: paths below the working directory are
+/// relative, and this program is called by its name if it is installed elsewhere.
+pub fn portable(command: &str) -> String {
+    portable_in(&std::env::current_dir().unwrap_or_else(|_| "/".into()), &self::command(), command)
+}
+
+fn portable_in(folder: &Path, program: &str, command: &str) -> String {
+    let relative = |text: &str| {
+        let replace = |text: String, before| {
+            text.replace(&format!("{before}{}/", folder.display()), &format!("{before}./"))
+        };
+        [' ', '=', '\'', ':'].into_iter().fold(format!(" {text}"), replace).split_off(1)
+    };
+    let (program, command) = (relative(program), relative(command));
+    let path = Some(Path::new(program.trim_matches('\''))).filter(|path| path.is_absolute());
+    match path.and_then(Path::file_name).zip(command.strip_prefix(&program)) {
+        Some((name, arguments)) => quoted(name) + arguments,
+        None => command,
+    }
+}
+
+/// The [`portable`] form of the command of a run. `None` if it needs a scenario file, which may be gone, or
+/// still has an absolute path.
+pub fn for_any_checkout(command: &str) -> Option<String> {
+    let command = portable(command);
+    let is_local = |word: &str| word == "--scenario" || word.starts_with('/');
+    Some(command).filter(|command| !command.split([' ', '=', '\'']).any(is_local))
+}
+
 /// The command of cargo that builds and runs the program at this path, in the same profile.
 fn cargo_run(program: &Path) -> String {
     let folder = program.parent().and_then(Path::file_name).and_then(OsStr::to_str);
@@ -103,6 +132,21 @@ mod tests {
         let command = |path: &str| cargo_run(Path::new(path));
         assert_eq!(command("target/debug/harness"), "cargo run -p harness --");
         assert_eq!(command("target/checked/harness"), "cargo run --profile checked -p harness --");
+    }
+
+    #[test]
+    fn a_page_has_no_path_of_the_checkout_or_of_the_program() {
+        let portable = |program, command| portable_in("/ci/db".as_ref(), program, command);
+        let command =
+            "/ci/db/bw --adapter=/ci/db/a.toml '--programs=/ci/db/a b' /old/ci/db/x /ci/db2/x";
+        assert_eq!(
+            portable("/ci/db/bw", command),
+            "./bw --adapter=./a.toml '--programs=./a b' /old/ci/db/x /ci/db2/x"
+        );
+        assert_eq!(portable("'/my tools/bw'", "'/my tools/bw' --seed 1"), "bw --seed 1");
+        assert_eq!(for_any_checkout("bw --seed 1").as_deref(), Some("bw --seed 1"));
+        assert_eq!(for_any_checkout("bw --scenario=a.toml"), None);
+        assert_eq!(for_any_checkout("bw --programs /opt/db"), None);
     }
 
     #[test]

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use record::{FaultOutcome, FaultRecord};
+use record::FaultRecord;
 use serde::{Serialize, Serializer};
 use workloads::checker::{Check, CounterexampleOperation, Verdict};
 use workloads::history::Event;
@@ -272,7 +272,7 @@ fn circumstances(explained: &[CounterexampleOperation], results: &Results) -> Op
         }
     };
     Some(format!(
-        "The first counterexample took place from {} to {}, {during}",
+        "The checker's first counterexample took place from {} to {}, {during}",
         words::format_time(from),
         words::format_time(to)
     ))
@@ -293,7 +293,8 @@ fn setting(run: &RunInfo, facts: &RunFacts, results: &Results, metrics: &Metrics
         .map(|counts| words::format_count(counts.installed, &format!("{} fault", counts.kind)))
         .collect::<Vec<_>>();
     let under = match installed.as_slice() {
-        [] => "with no fault active".to_owned(),
+        [] if results.fault_windows.is_empty() => "with no fault active".to_owned(),
+        [] => "with no confirmed fault".to_owned(),
         kinds => format!("with {}", words::join_with_and(kinds)),
     };
     let stopped = match &facts.proved {
@@ -331,18 +332,6 @@ impl Results {
         let with_ends = all.filter_map(|it| Some((CounterexampleOperation::span(it)?.1, it)));
         with_ends.min_by_key(|(end, _)| *end).map_or(&[], |(_, operations)| operations)
     }
-
-    /// Number of faults with this outcome.
-    pub(crate) fn fault_count(&self, outcome: FaultOutcome) -> u64 {
-        self.faults
-            .iter()
-            .map(|counts| match outcome {
-                FaultOutcome::Installed => counts.installed,
-                FaultOutcome::Skipped => counts.skipped,
-                FaultOutcome::Indeterminate => counts.indeterminate,
-            })
-            .sum()
-    }
 }
 
 #[cfg(test)]
@@ -351,6 +340,7 @@ mod tests {
     use crate::exit_code;
     use crate::fixtures::{self, MS, Op, SECOND};
     use crate::numbers::FunctionCounts;
+    use record::FaultOutcome;
     use workloads::history::EventKind;
 
     fn named<'a>(results: &'a Results, name: &str) -> &'a Check {

@@ -18,7 +18,8 @@ pub(crate) fn sentence(results: &Results, metrics: &Metrics) -> String {
     let faults = words::join_with_and(&Vec::from_iter(
         [describe_faults(results)].into_iter().chain(describe_leader_changes(metrics)),
     ));
-    format!("{} under {faults}", of_history(results))
+    let unconfirmed = describe_unconfirmed(results).map(|text| format!("; {text}"));
+    format!("{} under {faults}{}", of_history(results), unconfirmed.unwrap_or_default())
 }
 
 /// What the checks say about the history, such as `Linearizable: 15,045 operations`.
@@ -58,19 +59,30 @@ fn claim(results: &Results) -> String {
 
 /// The faults that took effect, such as `3 partitions, 1 clock-jump fault`.
 pub(crate) fn describe_faults(results: &Results) -> String {
-    let kinds = Vec::from_iter(results.faults.iter().filter(|counts| counts.installed > 0));
+    let has_unconfirmed = describe_unconfirmed(results).is_some();
+    let none = if has_unconfirmed { "no confirmed faults" } else { "no faults" };
+    count_by_kind(results, |counts| counts.installed).unwrap_or_else(|| none.to_owned())
+}
+
+/// The faults that were injected, but are not known to have tested anything, such as `1 kill not confirmed`.
+pub(crate) fn describe_unconfirmed(results: &Results) -> Option<String> {
+    Some(count_by_kind(results, |counts| counts.indeterminate)? + " not confirmed")
+}
+
+fn count_by_kind(results: &Results, count: fn(&FaultCounts) -> u64) -> Option<String> {
+    let kinds = Vec::from_iter(results.faults.iter().filter(|counts| count(counts) > 0));
     let counted = |counts: &&FaultCounts| match counts.kind.as_str() {
         noun @ ("partition" | "kill" | "pause" | "restart") => {
-            words::format_count(counts.installed, noun)
+            words::format_count(count(counts), noun)
         }
-        kind => words::format_count(counts.installed, &format!("{kind} fault")),
+        kind => words::format_count(count(counts), &format!("{kind} fault")),
     };
     match kinds.len() {
-        0 => "no faults".to_owned(),
-        1..=KINDS_MAX => Vec::from_iter(kinds.iter().map(counted)).join(", "),
-        count => {
-            let all = kinds.iter().map(|counts| counts.installed).sum();
-            format!("{} faults of {count} kinds", words::count(all))
+        0 => None,
+        1..=KINDS_MAX => Some(Vec::from_iter(kinds.iter().map(counted)).join(", ")),
+        number => {
+            let all = kinds.into_iter().map(count).sum();
+            Some(format!("{} faults of {number} kinds", words::count(all)))
         }
     }
 }

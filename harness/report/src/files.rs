@@ -4,16 +4,15 @@ use std::fs;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use record::FaultRecord;
 use serde::Serialize;
 use thiserror::Error;
-use workloads::history::Event;
 
 use crate::analysis::Judged;
+use crate::html::ShownFailure;
 use crate::metrics::costs;
 use crate::metrics::{Recording, interval_log};
-use crate::results::{Results, RunFacts, RunInfo};
-
+use crate::recorded_run::RecordedRun;
+use crate::results::{Results, RunInfo};
 use crate::{html, junit, node_log};
 
 /// A file of a run that could not be written.
@@ -73,7 +72,11 @@ pub fn write_run(folder: &Path, run: &RunInfo) -> Result<(), WriteError> {
 /// Writes `results.json`, `latency.hlog`, `junit.xml` and `report.html`. Returns the report's path.
 ///
 /// The report links the node logs that are already in the folder, under `nodes/`.
-pub fn write_judged(folder: &Path, judged: &Judged<'_>) -> Result<PathBuf, WriteError> {
+pub fn write_judged(
+    folder: &Path,
+    judged: &Judged<'_>,
+    failures: &[ShownFailure],
+) -> Result<PathBuf, WriteError> {
     let Judged { results, recording: Recording { run, facts, faults, .. }, measurement, .. } =
         judged;
     write_json(&folder.join("results.json"), judged)?;
@@ -84,32 +87,40 @@ pub fn write_judged(folder: &Path, judged: &Judged<'_>) -> Result<PathBuf, Write
     let xml = junit::render(run, facts, results, faults)
         .map_err(|source| WriteError::Xml { path: path.clone(), source })?;
     write_atomically(&path, xml.as_bytes())?;
-    write_page(folder, judged)
+    write_page(folder, judged, failures)
 }
 
 /// Writes `report.html` alone, with the trace in the folder if there is one. Returns its path.
 pub fn write_report(
     folder: &Path,
-    run: &RunInfo,
-    facts: &RunFacts,
+    RecordedRun { info, facts, events, faults, .. }: &RecordedRun,
     results: &Results,
-    events: &[Event],
-    faults: &[FaultRecord],
+    failures: &[ShownFailure],
 ) -> Result<PathBuf, WriteError> {
-    write_page(
-        folder,
-        &Judged::from_earlier_results(folder, Recording { run, facts, events, faults }, results),
-    )
+    let recording = Recording::new(info, facts, events, faults);
+    write_page(folder, &Judged::from_earlier_results(folder, recording, results), failures)
 }
 
-fn write_page(folder: &Path, judged: &Judged<'_>) -> Result<PathBuf, WriteError> {
+fn write_page(
+    folder: &Path,
+    judged: &Judged<'_>,
+    failures: &[ShownFailure],
+) -> Result<PathBuf, WriteError> {
     let Judged {
         results, recording: Recording { run, facts, events, faults }, measurement, ..
     } = judged;
     let logs = node_logs(folder);
-    let lines = node_log::of_run(folder, facts);
-    let input =
-        html::ReportInput { run, facts, results, events, faults, logs: &logs, lines: &lines };
+    let lines = node_log::around(folder, facts, &html::moments(results, failures));
+    let input = html::ReportInput {
+        run,
+        facts,
+        results,
+        events,
+        faults,
+        failures,
+        logs: &logs,
+        lines: &lines,
+    };
     let page = html::render_with(&input, measurement, Some(folder));
     let path = folder.join("report.html");
     write_atomically(&path, page.as_bytes())?;
@@ -189,7 +200,7 @@ mod tests {
         fs::write(folder.join("nodes/n1/log"), "").unwrap();
         let recording = Recording::new(&run, &facts, &events, &[]);
         let report =
-            write_judged(&folder, &Judged::from_earlier_results(&folder, recording, &results))
+            write_judged(&folder, &Judged::from_earlier_results(&folder, recording, &results), &[])
                 .unwrap();
         for _ in 0..2 {
             link_latest(root.path(), &folder).unwrap();

@@ -17,6 +17,9 @@ use crate::log_level::{LogLevel, log_level};
 use crate::log_lines::{self, Line};
 use crate::results::RunFacts;
 
+/// Maximum number of lines that a report shows of one node, and of all.
+const NODE_LINES_MAX: usize = 400;
+const RUN_LINES_MAX: usize = 2_000;
 /// Maximum number of lines that [`texts_until`] returns.
 const READ_MAX: usize = 1_000_000;
 /// Longest text of a line in characters.
@@ -79,21 +82,36 @@ pub struct LogLine {
 
 /// The lines that the nodes logged during a run and while they ended, sorted by time.
 pub fn of_run(folder: &Path, facts: &RunFacts) -> Vec<LogLine> {
+    around(folder, facts, &[])
+}
+
+/// A failure, or the start or end of a fault. A sample of a log keeps the lines next to it.
+#[derive(Debug, Clone)]
+pub(crate) struct Moment {
+    pub(crate) time: u64,
+    pub(crate) is_failure: bool,
+    pub(crate) text: String,
+}
+
+/// Like [`of_run`], with the lines next to `moments`, which are sorted by time.
+pub(crate) fn around(folder: &Path, facts: &RunFacts, moments: &[Moment]) -> Vec<LogLine> {
     /// Time for the nodes to end, in nanoseconds. Later times are those of another time zone.
     const ENDING: u64 = 600_000_000_000;
-    let mut lines = read(folder, &crate::files::node_logs(folder), facts.began_at);
+    let mut lines = read(folder, &crate::files::node_logs(folder), facts.began_at, moments);
     lines.retain(|line| line.time <= facts.end.saturating_add(ENDING));
     lines
 }
 
 /// Reads the logs `nodes/<node>/log` below `folder`, and sorts the lines by time. `began_at` is the
 /// start of the run in ns since 1970; earlier lines are left out.
-fn read(folder: &Path, logs: &[String], began_at: Option<u64>) -> Vec<LogLine> {
+fn read(folder: &Path, logs: &[String], began_at: Option<u64>, moments: &[Moment]) -> Vec<LogLine> {
     let Some(began_at) = began_at else { return Vec::new() };
     let arrivals = arrivals(folder);
     let mut all = Vec::new();
+    let room = NODE_LINES_MAX.min(RUN_LINES_MAX / with_nodes(logs).count().max(1));
     for (node, log) in with_nodes(logs) {
-        all.extend(sample(timed(&folder.join(log), node, &arrivals, began_at, |_| true)));
+        let log = folder.join(log);
+        all.extend(sample(timed(&log, node, &arrivals, began_at, |_| true), room, moments));
     }
     all.sort_by_key(|line| line.time);
     all
@@ -283,7 +301,7 @@ mod tests {
             "2001-01-01T00:00:00Z  INFO before the run".to_owned(),
         ];
         std::fs::write(folder.path().join("nodes/n2/log"), lines.join("\n")).unwrap();
-        let read = read(folder.path(), &["nodes/n2/log".to_owned()], Some(BEGAN));
+        let read = read(folder.path(), &["nodes/n2/log".to_owned()], Some(BEGAN), &[]);
         let told: Vec<(u64, Level, &str)> =
             read.iter().map(|line| (line.time, line.level, line.text.as_str())).collect();
         assert_eq!(
@@ -315,7 +333,7 @@ mod tests {
         }
         std::fs::write(folder.path().join("nodes/n1/log"), log).unwrap();
         std::fs::write(folder.path().join(ARRIVALS), arrivals).unwrap();
-        let read = read(folder.path(), &["nodes/n1/log".to_owned()], Some(BEGAN));
+        let read = read(folder.path(), &["nodes/n1/log".to_owned()], Some(BEGAN), &[]);
         let times: Vec<(u64, &str)> =
             read.iter().map(|line| (line.time / 1_000_000, line.text.as_str())).collect();
         assert_eq!(

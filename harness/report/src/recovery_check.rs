@@ -33,7 +33,7 @@ pub(crate) fn judge(
         let reason = match facts.interrupted {
             true => "the run was stopped before the last heal",
             false if facts.proved.is_some() => "the run ended at its first failure",
-            false => "there was no fault to heal",
+            false => "the run ended without a final heal",
         };
         return result(RecoveryOutcome::NotMeasured, format!("not measured: {reason}"));
     };

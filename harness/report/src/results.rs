@@ -103,6 +103,19 @@ pub(crate) fn ignores_option(system: &str, option: &str) -> bool {
 /// The entry of [`RunInfo::host`] with sentences about a simulation, such as the calls that it refused.
 pub const ABOUT_WORLD: &str = "world";
 
+impl RunFacts {
+    /// A sentence that relates the times of a run to the timestamps in the logs of its nodes.
+    pub fn describe_time_zero(&self) -> String {
+        let zero = self.began_at.and_then(|it| jiff::Timestamp::from_nanosecond(it.into()).ok());
+        zero.map_or_else(String::new, |zero| {
+            format!(
+                "Time 0 is {} UTC on a node whose clock was not changed.",
+                zero.strftime("%F %T%.3f")
+            )
+        })
+    }
+}
+
 impl RunInfo {
     /// The sentences of [`ABOUT_WORLD`].
     pub(crate) fn about_world(&self) -> Vec<&str> {

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use std::io::IsTerminal;
 use std::path::Path;
 
+use record::FaultRecord;
 use record::output::one_line;
-use record::{FaultOutcome, FaultRecord};
 use workloads::checker::{Anomaly, Check, Counterexample, CounterexampleOperation, Verdict};
 
 use crate::analysis::Judged;
@@ -222,13 +222,11 @@ fn faults_text(run: &RunInfo, results: &Results, metrics: Option<&Metrics>) -> S
         words::duration(end.saturating_sub(results.facts.workload_start))
     )];
     parts.extend(metrics.and_then(conclusion::describe_leader_changes));
-    for (outcome, text) in
-        [(FaultOutcome::Skipped, "skipped"), (FaultOutcome::Indeterminate, "not confirmed")]
-    {
-        let count = results.fault_count(outcome);
-        parts
-            .extend((count > 0).then(|| format!("{} {text}", words::format_count(count, "fault"))));
-    }
+    let skipped: u64 = results.faults.iter().map(|counts| counts.skipped).sum();
+    parts.extend(
+        (skipped > 0).then(|| format!("{} skipped", words::format_count(skipped, "fault"))),
+    );
+    parts.extend(conclusion::describe_unconfirmed(results));
     parts.join("; ")
 }
 
@@ -270,6 +268,12 @@ pub(crate) fn describe_end(operation: &CounterexampleOperation) -> String {
 
 /// One indented line about an operation of a counterexample.
 pub fn operation_line(operation: &CounterexampleOperation) -> String {
+    // A line of a log stands in for an operation in the example of an agreement rule.
+    if operation.invoke_index == u64::MAX {
+        let (node, time) = (operation.node.as_deref().unwrap_or_default(), operation.invoke_time);
+        let when = if time == 0 { "before time 0".to_owned() } else { words::format_time(time) };
+        return format!("  {}  {:<28} log of {node}, {when}", operation.label, operation.text);
+    }
     let end = describe_end(operation);
     let node = operation.node.as_deref().map_or(String::new(), |node| format!(" on {node}"));
     // In a history without times, every time is 0.
@@ -288,6 +292,7 @@ mod tests {
     use super::*;
     use crate::{analysis, fixtures};
     use expect_test::{Expect, expect};
+    use record::FaultOutcome;
 
     #[track_caller]
     fn check(checks: Vec<Check>, facts: &RunFacts, expect: Expect) {

@@ -143,6 +143,10 @@ fn built_in_systems_start_with_the_expected_files_and_arguments() {
         }
         let text = text
             .replace(platform::own_process::own_binary().to_str().unwrap(), "$HARNESS")
+            .replace(
+                platform::own_process::own_binary().file_name().unwrap().to_str().unwrap(),
+                "harness",
+            )
             .replace(root.path().to_str().unwrap(), "")
             .replace(&std::env::var("PATH").unwrap(), "$PATH");
         let file = format!("{}/tests/rendered/{}.txt", env!("CARGO_MANIFEST_DIR"), entry.name);

@@ -29,6 +29,8 @@ const LOOK_AGAIN: Duration = Duration::from_millis(10);
 pub(crate) struct TestFolder {
     folder: TempDir,
     program: PathBuf,
+    /// Whether the binary is not told that cargo has started it, so that it prints its own path in commands.
+    pub(crate) is_installed: bool,
 }
 
 impl TestFolder {
@@ -45,7 +47,7 @@ impl TestFolder {
             install(&program, &copy);
             program = copy;
         }
-        TestFolder { folder, program }
+        TestFolder { folder, program, is_installed: false }
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -82,6 +84,9 @@ impl TestFolder {
             .env_remove("GITHUB_STEP_SUMMARY")
             .stdin(Stdio::null())
             .process_group(0);
+        if self.is_installed {
+            command.env_remove("CARGO_PKG_NAME");
+        }
         if let Some(id) = ordinary_user() {
             command.uid(id).gid(id);
         }

@@ -57,6 +57,7 @@ mod one_finding_per_defect;
 mod one_judge;
 mod other_machines;
 mod own_faults;
+mod printed_commands;
 mod program_name;
 mod project;
 mod protocols;
@@ -73,6 +74,7 @@ mod shards;
 mod simulated;
 mod simulated_host;
 mod simulated_watchers;
+mod site;
 mod small_raft;
 mod storms;
 mod templates;
@@ -107,6 +109,7 @@ fn tests() -> Vec<test_runner::Test> {
         published_bugs::tests(),
         nights::tests(),
         red_nights::tests(),
+        site::tests(),
         agreement::tests(),
         one_finding_per_defect::tests(),
         one_judge::tests(),

@@ -44,7 +44,7 @@ fn with_suite(switch: &str, world: &str, fault: &str) -> TestFolder {
     dir
 }
 
-fn edit(dir: &TestFolder, file: &str, old: &str, new: &str) {
+pub(crate) fn edit(dir: &TestFolder, file: &str, old: &str, new: &str) {
     let path = dir.path().join(file);
     assert!(text(&path).contains(old), "{old} in {file}");
     fs::write(&path, text(&path).replace(old, new)).expect("the folder is ours");

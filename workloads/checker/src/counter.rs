@@ -199,7 +199,7 @@ impl<'a> Judge<'a> {
                     "B was the last addition that was acknowledged before A began.".to_owned(),
                 );
             }
-            words.push(format!("Additions of {} in all are missing from A.", least - value));
+            words.push(format!("A is too low by at least {}.", least - value));
             words
         });
     }
@@ -221,7 +221,7 @@ impl<'a> Judge<'a> {
                     "By the time A ended, the attempted additions put the counter at {most} or \
                      less, even if every operation of unknown outcome took effect."
                 ),
-                format!("A saw {} that nobody added.", value - most),
+                format!("A is too high by at least {}.", value - most),
             ];
             let mut failed = members.iter().filter(|&&it| {
                 let earlier = operations[it].invoke_index < operations[position].invoke_index;
@@ -231,8 +231,8 @@ impl<'a> Judge<'a> {
             });
             if let Some(&failed) = failed.next_back() {
                 words.push(format!(
-                    "Process {} had asked for exactly that (event {}), but was told that it had \
-                    failed: what failed must have no effect.",
+                    "One possible cause is the addition of exactly that amount by process {} (event {}), which \
+                    had failed. Another is an addition that was applied twice.",
                     operations[failed].process, operations[failed].invoke_index
                 ));
             }

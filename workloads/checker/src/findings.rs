@@ -69,14 +69,14 @@ impl VerdictBasis {
 }
 
 /// The end of the summary of a valid history: the operations that returned nothing to compare, such
-/// as `; of 20 operations 3 failed and 1 has an unknown outcome`. Empty if there are none.
+/// as `; of 20 operations 3 had no effect and 1 has an unknown outcome`. Empty if there are none.
 pub(super) fn describe_unanswered(operations: &[Operation]) -> String {
     let with = |outcome| operations.iter().filter(|other| other.outcome == outcome).count() as u64;
     let failed = with(Outcome::Fail);
     let unknown = with(Outcome::Info);
     let has = if unknown == 1 { "has" } else { "have" };
     let parts = [
-        (failed > 0).then(|| format!("{} failed", count(failed))),
+        (failed > 0).then(|| format!("{} had no effect", count(failed))),
         (unknown > 0).then(|| format!("{} {has} an unknown outcome", count(unknown))),
     ];
     let parts: Vec<String> = parts.into_iter().flatten().collect();

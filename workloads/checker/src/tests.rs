@@ -193,7 +193,7 @@ fn a_summary_says_what_was_left_out() {
     };
     assert_eq!(
         summary("register", "linearizable", "0 write 1 ; 1 write 2 ! ; 2 read ? ; 0 read -> 1"),
-        "4 operations on 1 key fit in a legal order; of 4 operations 1 failed and 1 has an unknown \
+        "4 operations on 1 key fit in a legal order; of 4 operations 1 had no effect and 1 has an unknown \
         outcome"
     );
     assert_eq!(

@@ -255,7 +255,9 @@ impl<'a, T> Pool<'a, T> {
         let mut held = None;
         let child = match request {
             Request::InFolder { mut spec, out } => {
-                spec.repeat = spec.shell_command().map_or(Repeat::Scenario, Repeat::Command);
+                // The caller may delete its scenario file, as `shrink` does with its candidates.
+                let command = spec.shell_command().ok().filter(|_| spec.scenario.is_none());
+                spec.repeat = command.map_or(Repeat::Scenario, Repeat::Command);
                 spec.out.clone_from(&out);
                 let names =
                     [STDOUT, STDERR, LATEST, OVERTIME, runner::run::records::KEPT_FILES_POOL];

@@ -15,6 +15,9 @@ use super::profile::Profile;
 use crate::acceptance::Label;
 use crate::outcome::{Explanation, FailureId, RunOutcome, RunPurpose};
 
+/// Maximum number of variants that a page lists. Those with the fewest faults are chosen.
+const VARIANTS_MAX: usize = 8;
+
 /// All failed runs that probably show one defect. A finding gets one page, and one row in the table of
 /// results. Findings are never stored or updated: each evaluation computes them from the runs.
 #[derive(Debug, Clone)]
@@ -277,14 +280,43 @@ impl Finding {
 
     /// For example `in 4 runs, and in 3 of 3 repetitions of one of them`.
     pub(crate) fn describe_frequency(&self) -> String {
-        let runs = format!("in {}", words::format_count(self.run_count(), "run"));
-        match self.repetitions {
+        let has_same = |it: &&Occurrence| it.signatures().any(|it| it == self.signature());
+        let same =
+            self.occurrences.iter().filter(has_same).map(|it| (it.run.id, it.run.run_count()));
+        let same: u64 = BTreeMap::from_iter(same).values().sum();
+        let runs = format!("in {}", words::format_count(same, "run"));
+        let frequency = match self.repetitions {
             Rate { runs: 0, .. } => runs,
             Rate { failed, runs: all } => {
-                let of_one = if self.run_count() > 1 { " of one of them" } else { "" };
+                let of_one = if same > 1 { " of one of them" } else { "" };
                 format!("{runs}, and in {failed} of {all} repetitions{of_one}")
             }
+        };
+        match self.run_count() - same {
+            0 => frequency,
+            others => format!(
+                "{frequency} ({} had a similar failure)",
+                words::format_count(others, "other run")
+            ),
         }
+    }
+
+    /// The different titles that the failure has in the runs of this finding, each with its workload and the
+    /// folder of one such run. Grouping is a guess, so a page shows what it has put together.
+    pub(crate) fn variants(&self) -> Vec<(String, Option<&String>)> {
+        let mut all = BTreeMap::new();
+        for occurrence in &self.occurrences {
+            let (failure, had) = (occurrence.primary(), &occurrence.run.evidence.conditions.had);
+            let workload =
+                failure.signature.workload.as_ref().map(|name| format!("; workload {name}"));
+            let text = failure.title.clone() + &workload.unwrap_or_default();
+            let variant = (text, occurrence.run.folder.as_ref());
+            let known = all
+                .entry((had.faults.len(), &had.faults, &failure.signature))
+                .or_insert(variant.clone());
+            *known = if known.1.is_some() { known.clone() } else { variant };
+        }
+        all.into_values().take(VARIANTS_MAX).collect()
     }
 
     /// Says why the simulation may have caused the failure, and what real runs have shown. `None` if

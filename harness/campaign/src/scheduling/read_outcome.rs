@@ -77,7 +77,7 @@ pub(crate) fn read_outcome(root: &Path, plan: RunPlan, run: &FinishedRun<'_>) ->
         outcome.command = folder.filter(|_| !is_short).map_or_else(own_command, scenario_command);
         // A fresh checkout lacks the campaign's folder, and so any scenario file in it.
         let is_portable = run.spec.scenario.as_ref().is_none_or(|file| !file.starts_with(root));
-        let of_options = is_portable.then(|| portable_command::relativize_paths(&own_command()));
+        let of_options = is_portable.then(|| record::program::portable(&own_command()));
         let of_scenario =
             folder.and_then(|folder| portable_scenario_command(folder, &primary.signature));
         outcome.portable_command =
@@ -85,7 +85,7 @@ pub(crate) fn read_outcome(root: &Path, plan: RunPlan, run: &FinishedRun<'_>) ->
         outcome.generated = plan.generated.map(Box::new);
         outcome.cpu_seconds = Some(runner::host::cpu_time().as_secs_f64());
     } else if !outcome.evidence.inconclusive.is_empty() {
-        outcome.portable_command = portable_command::relativize_paths(&own_command());
+        outcome.portable_command = record::program::portable(&own_command());
     }
     outcome
 }

@@ -22,7 +22,6 @@ use crate::executor::jobs::Job;
 use crate::executor::node_data;
 use crate::executor::pool::{ChildRun, Pool, Request};
 use crate::outcome::RunPurpose;
-use crate::render::portable_command;
 use crate::scheduling::{RunPlan, note_start};
 
 const NEW_BASELINE: &str = "if the last good version is the one that fails, run the suite once \
@@ -142,9 +141,8 @@ impl LastGood {
                     return Ok(turns);
                 };
                 let Some(folder) = run.folder.as_ref().filter(|_| has_passed(&run)) else {
-                    let command = portable_command::relativize_paths(
-                        &spec.shell_command().unwrap_or_default(),
-                    );
+                    let command =
+                        record::program::portable(&spec.shell_command().unwrap_or_default());
                     run.folder.iter().for_each(|folder| node_data::make_sparse(folder));
                     turns.problem = Some(format!(
                         "A run of the {version} version failed: {} Repeat it with {command}",

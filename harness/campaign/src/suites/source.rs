@@ -16,7 +16,6 @@ use crate::executor::run_record::RunRecord;
 use crate::executor::shards::ShardRun;
 use crate::grouping::Occurrence;
 use crate::outcome::{RunOutcome, RunPurpose};
-use crate::render::portable_command;
 use crate::scheduling::{FollowUps, PlannedRun, RunFeedback, RunSource};
 
 /// Up to this number of runs, a suite writes its record and its pages after every run.
@@ -90,7 +89,7 @@ impl RunSource for RunningSuite<'_> {
         let mut run = RunRecord::clone(&ended.record);
         run.evidence = run.evidence.map(|_| feedback.outcome.evidence.clone());
         run.portable_command =
-            Some(portable_command::relativize_paths(&run.command)).filter(|it| *it != run.command);
+            Some(record::program::portable(&run.command)).filter(|it| *it != run.command);
         let outcome = Arc::new(RunOutcome::clone(feedback.outcome));
         let occurrences = Occurrence::all_of(&outcome, &self.record.campaign.accepted);
         super::record::mark_accepted(std::slice::from_mut(&mut run), &occurrences);

@@ -18,7 +18,6 @@ use crate::acceptance::{Accepted, AcceptedFile};
 use crate::evaluation::Untested;
 use crate::executor::machine::Machine;
 use crate::explain::isolate::ExperimentSpace;
-use crate::render::portable_command;
 use crate::scheduling::ControlGroup;
 
 /// The systems of a suite, by the options `system` and `adapter`.
@@ -126,9 +125,9 @@ impl Systems {
         for (spec, subject) in
             cases.filter_map(|case| Some((&case.spec, self.system_for(&case.spec)?)))
         {
-            let system = spec.text("adapter").map_or(subject.name().to_owned(), |path| {
-                portable_command::relativize_paths(&path)
-            });
+            let system = spec
+                .text("adapter")
+                .map_or(subject.name().to_owned(), |path| record::program::portable(&path));
             let parts = [system, spec.world.to_string()].into_iter().chain(spec.settings.clone());
             let setting = Vec::from_iter(parts).join(", ");
             let new = ControlGroup {

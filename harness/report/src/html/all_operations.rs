@@ -91,7 +91,7 @@ pub(crate) fn section(input: &ReportInput<'_>, marked: &[CounterexampleOperation
         section #all-operations {
             h2 { "History" }
             p {
-                "Each process has a lane, named after its node. After an unknown outcome another process continues in the lane."
+                "Each process has a lane, named after its node. When a process has ended, another continues in its lane."
                 @if packed.drawn < all.len() {
                     " " strong { "This view has " (words::count(packed.drawn as u64)) " of " (words::format_count(all.len() as u64, "operation")) }
                     @if limit < all.len() { ": the slowest, and those around the " (focus_name) }
@@ -162,8 +162,8 @@ fn thin(count: usize, limit: usize, slowest: &[usize], focus: usize) -> Vec<bool
     is_kept
 }
 
-/// Assigns a lane to each process; the lanes of a node are adjacent. The lane of a process that was
-/// retired after `info` goes to the next new process of the same node.
+/// Assigns a lane to each process; the lanes of a node are adjacent. After the last operation of a
+/// process, its lane goes to the next new process of the same node.
 fn lanes(operations: &[TimedOperation<'_>]) -> BTreeMap<u64, usize> {
     struct Lane<'a> {
         node: Option<&'a str>,
@@ -172,6 +172,7 @@ fn lanes(operations: &[TimedOperation<'_>]) -> BTreeMap<u64, usize> {
     }
     let mut lanes: Vec<Lane<'_>> = Vec::new();
     let mut positions = BTreeMap::new();
+    let last = BTreeMap::from_iter(operations.iter().map(|it| (it.process, it.invocation.index)));
     for operation in operations {
         let position = *positions.entry(operation.process).or_insert_with(|| {
             let (node, start) = (operation.node(), operation.invocation.time);
@@ -184,7 +185,8 @@ fn lanes(operations: &[TimedOperation<'_>]) -> BTreeMap<u64, usize> {
             Some(position)
         });
         if let Some(position) = position {
-            let retired = operation.end().filter(|_| operation.outcome() == EventKind::Info);
+            let retired =
+                operation.end().filter(|_| last[&operation.process] == operation.invocation.index);
             lanes[position].free_from = retired.unwrap_or(u64::MAX);
         }
     }

@@ -76,7 +76,7 @@ fn strike(Strike { fault, before, without }: &Strike) -> Markup {
 fn contrast(contrast: &Contrast) -> Markup {
     html! {
         section #futures {
-            h2 { "What sets the failing futures apart" }
+            h2 { "What sets the failing branches apart" }
             p {
                 "Until " (words::format_time(contrast.moment)) " the violation could be avoided. These are \
                  the first functions and log lines after that moment that only one kind of future has."

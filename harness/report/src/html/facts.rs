@@ -1,6 +1,7 @@
 //! Key facts of the run, the command that repeats it, and links to its other files.
 
 use maud::{Markup, html};
+use record::program;
 use serde_json::Value;
 
 use crate::html::{ReportInput, evidence};
@@ -40,6 +41,7 @@ pub(crate) fn key_facts(input: &ReportInput<'_>) -> Markup {
                 (fact("Seed", html! { code { (run.seed) } }))
                 (fact("World", html! { (about_world.first().copied().unwrap_or(&run.world)) }))
                 (fact("Started", html! { (run.started.replace('T', " ").replace('Z', " UTC")) }))
+                @if facts.began_at.is_some() { div.broad { dt { "Times" } dd { (facts.describe_time_zero()) } } }
                 @if let Some(bug) = &run.bug {
                     (fact("Planted bug", html! { strong { (bug) } }))
                 }
@@ -59,8 +61,13 @@ pub(crate) fn key_facts(input: &ReportInput<'_>) -> Markup {
                     div.broad { dt { "Host" } dd { (evidence::inline(&host)) } }
                 }
                 div.broad {
-                    dt { "Repeat it" }
-                    dd.command { code #command { (words_apart(&run.command)) } button.copy type="button" data-copy="command" hidden { "Copy" } }
+                    @let command = program::for_any_checkout(&run.command);
+                    dt {
+                        "Repeat it in the project's folder"
+                        @if command.is_none() { ", after saving " a href="scenario.toml" download { "scenario.toml" } " there" }
+                    }
+                    @let command = command.unwrap_or_else(|| format!("{} --scenario scenario.toml", program::portable(&program::command())));
+                    dd.command { code #command { (words_apart(&command)) } button.copy type="button" data-copy="command" hidden { "Copy" } }
                 }
             }
             @if !evidence::is_empty(&run.options) {
@@ -81,9 +88,19 @@ fn options_of(run: &RunInfo) -> Value {
             let is_hidden = name == ADAPTER_FILE || HIDDEN_OPTIONS.contains(&name.as_str());
             !is_hidden && !run.ignores(name) && !value.as_array().is_some_and(Vec::is_empty)
         });
+        fields.values_mut().for_each(hide_folders);
         fields.insert("seed".to_owned(), run.seed.into());
     }
     options
+}
+
+/// Reduces an absolute path to its last part, because a page may be published.
+fn hide_folders(value: &mut Value) {
+    if let Some((_, name)) =
+        value.as_str().filter(|it| it.starts_with('/')).and_then(|it| it.rsplit_once('/'))
+    {
+        *value = format!("…/{name}").into();
+    }
 }
 
 /// A command that may only be wrapped between its words; copying it gives the original text.

@@ -139,7 +139,7 @@ impl TimeScale {
                     && other.invoke_time < operation.invoke_time
                     && self.x(other.invoke_time) + label_width(other) + 16.0 > moved
             });
-            if end > self.width && in_the_way {
+            if end > self.width && (in_the_way || moved < 0.0) {
                 self.width = end + 8.0;
             }
         }

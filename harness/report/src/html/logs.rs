@@ -6,16 +6,73 @@ use maud::{Markup, html};
 
 use crate::html::fault_lanes::FaultLanes;
 use crate::html::plot::{Frame, Size, px};
-use crate::html::{ReportInput, roles};
-use crate::node_log::{Level, LogLine};
-use crate::words;
+use crate::html::{ReportInput, ShownFailure, roles};
+use crate::node_log::{Level, Moment};
+use crate::results::Results;
+use crate::{shown, words};
 
 const LANE: f64 = 20.0;
-/// Maximum number of log lines in the table.
-const TABLE_MAX: usize = 600;
+/// Maximum number of faults that the table marks, and whose log lines it keeps.
+const FAULTS_MAX: usize = 60;
 
 /// The drawing extends beyond the last operation by at most the run's length divided by this number.
 const STOPPING_SHARE: u64 = 20;
+
+/// The moments of a failure that have a row in the table of log lines.
+#[derive(Debug, Clone, Copy)]
+pub struct FailureTimes {
+    /// The end of the counterexample, or the time of the crash.
+    pub shown: Option<u64>,
+    /// The time from which a lost write stayed missing. The final reads that prove the loss come much later.
+    pub first_missed: Option<u64>,
+}
+
+impl FailureTimes {
+    fn all(self) -> impl Iterator<Item = (u64, &'static str)> {
+        let missed = self.first_missed.map(|time| (time, " (first read that lacks the write)"));
+        missed.into_iter().chain(self.shown.map(|time| (time, "")))
+    }
+
+    /// Links to those rows in the report at the address `report`, which is empty on that page itself.
+    pub fn links(self, report: &str) -> Markup {
+        html! {
+            @for (position, (time, remark)) in self.all().enumerate() {
+                @if position > 0 { ", and " }
+                a href={ (report) "#" (anchor(time)) } {
+                    @if position == 0 { "Logs of the nodes " } "at " (words::format_time(time))
+                }
+                (remark)
+            }
+        }
+    }
+}
+
+fn anchor(time: u64) -> String {
+    format!("logs-at-{time}")
+}
+
+/// The failures and the starts and ends of faults, sorted by time. Of many faults, those closest to the most
+/// serious failure are chosen.
+pub(crate) fn moments(results: &Results, failures: &[ShownFailure]) -> Vec<Moment> {
+    let of_failures = failures.iter().flat_map(|ShownFailure { times, title, .. }| {
+        times.all().map(move |(time, remark)| Moment {
+            time,
+            is_failure: true,
+            text: format!("{title}{remark}"),
+        })
+    });
+    let mut all = Vec::from_iter(of_failures);
+    let mut windows = Vec::from_iter(&results.fault_windows);
+    windows.sort_by_key(|window| window.start.abs_diff(all.first().map_or(0, |it| it.time)));
+    for window in windows.into_iter().take(FAULTS_MAX) {
+        let start =
+            (window.start, format!("Fault {} begins: {}", window.index, window.description));
+        let end = (window.end, format!("Fault {} ends", window.index));
+        all.extend([start, end].map(|(time, text)| Moment { time, is_failure: false, text }));
+    }
+    all.sort_by_key(|moment| (moment.time, !moment.is_failure));
+    all
+}
 
 /// The section; empty without roles and log lines.
 pub(crate) fn section(input: &ReportInput<'_>) -> Markup {
@@ -29,16 +86,27 @@ pub(crate) fn section(input: &ReportInput<'_>) -> Markup {
 
 fn log_lines(input: &ReportInput<'_>, from: u64, to: u64) -> Markup {
     let lines = input.lines;
-    if lines.is_empty() {
+    let moments = moments(input.results, input.failures);
+    let has_failure = moments.iter().any(|moment| moment.is_failure);
+    if lines.is_empty() && !has_failure {
         return html! {};
     }
     let nodes: BTreeSet<(usize, &str)> =
         lines.iter().map(|line| (line.node.len(), line.node.as_str())).collect();
     let nodes: Vec<&str> = nodes.into_iter().map(|(_, node)| node).collect();
-    let mut shown: Vec<&LogLine> = lines.iter().collect();
-    shown.sort_by_key(|line| std::cmp::Reverse(line.level));
-    shown.truncate(TABLE_MAX);
-    shown.sort_by_key(|line| line.time);
+    let time_cell = |time: u64| html! { td.time { a href="#logs" data-at=(time / 1000) { (words::format_time(time)) } } };
+    let of_lines = lines.iter().map(|line| {
+        let cells = html! { (time_cell(line.time)) td { (line.node) } td { code { (line.text) } } };
+        (line.time, html! { tr class=(class(line.level)) { (cells) } })
+    });
+    let mut anchored = BTreeSet::new();
+    let of_moments = moments.iter().map(|Moment { time, is_failure, text }| {
+        let id = (*is_failure && anchored.insert(*time)).then(|| anchor(*time));
+        let cells = html! { (time_cell(*time)) td colspan="2" { (shown::shortened_line(text)) } };
+        (*time, html! { tr.moment.failure[*is_failure] id=[id] { (cells) } })
+    });
+    let mut rows = Vec::from_iter(of_lines.chain(of_moments));
+    rows.sort_by_key(|(time, _)| *time);
     html! {
         figure {
             figcaption { "Lines of each node's log over time" }
@@ -48,20 +116,16 @@ fn log_lines(input: &ReportInput<'_>, from: u64, to: u64) -> Markup {
                 span.key.log-error { "Error (cross)" }
             }
         }
-        details {
-            summary { "Lines (" (shown.len()) " of " (lines.len()) " that were kept)" }
+        details open[has_failure] {
+            summary { (words::format_count(lines.len() as u64, "line")) ", with the faults and failures" }
+            p.note {
+                "Of a long log, the table keeps the lines around failures and faults, one of each kind, and a sample. \
+                The " a href="#files" { "files" } " have all lines. " (input.facts.describe_time_zero())
+            }
             div.scroll.tall tabindex="0" role="region" aria-label="log lines" {
                 table.log {
                     thead { tr { th { "Time" } th { "Node" } th { "Line" } } }
-                    tbody {
-                        @for line in shown {
-                            tr class=(class(line.level)) {
-                                td.time { a href="#logs" data-at=(line.time / 1000) { (words::format_time(line.time)) } }
-                                td { (line.node) }
-                                td { code { (line.text) } }
-                            }
-                        }
-                    }
+                    tbody { @for (_, row) in rows { (row) } }
                 }
             }
         }

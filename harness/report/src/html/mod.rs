@@ -65,10 +65,13 @@ pub use cause::{cause, events as event_list};
 pub use check_page::{CheckPage, render_check};
 pub use document::document;
 pub use facts::words_apart;
+pub use logs::FailureTimes;
+pub(crate) use logs::moments;
 pub use page::render;
 pub(crate) use page::render_with;
 pub use page::{verdict_class, verdict_mark};
 pub use recorded_faults::RecordedFaults;
+pub use violation::verification;
 
 /// The drawing of the first anomaly of a check, or else of its first counterexample, with these
 /// faults behind the operations. Empty if the check has nothing to draw.
@@ -79,6 +82,20 @@ pub fn picture(check: &Check, faults: &[FaultWindow]) -> Markup {
     let example = check.counterexamples.iter().find(|example| !example.operations.is_empty());
     let of_example = || Some(counterexample::figure(example?, faults, 0, plot::Size::Wide));
     of_anomaly.or_else(of_example).unwrap_or_default()
+}
+
+/// An entry of a run's `failures.json`. The report of the run and the page of its finding show the same one.
+#[derive(Debug, Clone)]
+pub struct ShownFailure {
+    /// For example `Lost write after a power loss`.
+    pub title: String,
+    pub times: FailureTimes,
+    /// Whether it has followed from a crash.
+    pub is_consequence: bool,
+    /// Whether the verifier has confirmed or refuted the example.
+    pub is_verified: Option<bool>,
+    /// The check with the counterexample, if the failure has one.
+    pub example: Option<Check>,
 }
 
 /// Input of the page.
@@ -94,6 +111,8 @@ pub struct ReportInput<'a> {
     pub events: &'a [Event],
     /// The faults.
     pub faults: &'a [FaultRecord],
+    /// The failures, the most serious first.
+    pub failures: &'a [ShownFailure],
     /// Paths of the node logs, relative to the page.
     pub logs: &'a [String],
     /// The lines of the node logs, sorted by time.

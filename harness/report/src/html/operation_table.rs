@@ -29,7 +29,7 @@ pub(super) fn operation_table(
                     tr {
                         th scope="row" { (operation.label) }
                         td data-label="Operation" { (operation.text) }
-                        td data-label="Process" { (operation.process) }
+                        td data-label="Process" { @if operation.invoke_index == u64::MAX { "–" } @else { (operation.process) } }
                         td data-label="Node" { (operation.node.as_deref().unwrap_or("–")) }
                         td.time data-label="Invoked" { (moment(operation.invoke_time)) }
                         td.time data-label="Completed" { (crate::terminal::describe_end(operation)) }

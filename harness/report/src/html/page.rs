@@ -16,9 +16,13 @@ use crate::html::{
 };
 use crate::metrics::{Measurement, Metrics, Recording};
 use crate::numbers::RecoveryOutcome;
+use crate::results::{ADAPTER_FILE, UNTESTED_PARTS};
 use crate::terminal::headline;
 use crate::trace::Trace;
 use crate::{conclusion, shown, words};
+
+/// Maximum number of failures that the top of the page names.
+const FAILURES_MAX: usize = 5;
 
 const STYLE: &str = include_str!("run.css");
 const COPY_SCRIPT: &str = include_str!("copy.js");
@@ -51,7 +55,10 @@ pub(crate) fn render_with(
     let metrics = &measurement.metrics;
     let invalid = results.checks.iter().filter(|check| check.verdict == Verdict::Invalid);
     let invalid = Vec::from_iter(invalid.map(shown::check));
-    let violations = Violation::all(&invalid, Some(&results.fault_windows));
+    let examples =
+        input.failures.iter().filter_map(|it| Some((it, shown::check(it.example.as_ref()?))));
+    let examples = Vec::from_iter(examples);
+    let violations = Violation::of_run(&examples, &invalid, &results.fault_windows);
     let marked = violations.first().map(Violation::operations).unwrap_or_default();
     let part = |id, name, body| Part { id, name, body };
     let mut parts = vec![
@@ -106,8 +113,8 @@ fn first_screen(
                     div { h2 { (first.heading()) } (first.explanation_and_figure(Size::Half)) }
                     div { (overview::chart(input, measurement, first.span(), Size::Half)) (main_metrics) }
                 }
-                (summary(input))
                 (first.details())
+                (summary(input))
                 (violation::other_violations_section(invalid, others))
             } @else {
                 (overview::chart(input, measurement, None, Size::Wide))
@@ -181,7 +188,15 @@ fn hero(input: &ReportInput<'_>, metrics: &Metrics, is_explained: bool) -> Marku
                 @if facts.interrupted { span.badge { "stopped early" } }
                 @if facts.proved.is_some() { span.badge { "ended by --fail-fast" } }
             }
+            @if !input.failures.is_empty() { ul.plain.failures {
+                @for failure in input.failures.iter().filter(|it| !it.is_consequence).take(FAILURES_MAX) {
+                    li { strong { (shown::shortened_line(&failure.title)) } " " (failure.times.links("")) }
+                }
+            } }
             @if results.exit() != Exit::Valid && !is_explained { (summary(input)) }
+            @if let Some(parts) = run.options[ADAPTER_FILE][UNTESTED_PARTS].as_str().filter(|_| results.exit() == Exit::Valid) {
+                p.note { "Not tested: " (evidence::render_prose(parts)) "." }
+            }
             @if !facts.harness_failures.is_empty() {
                 div.callout {
                     strong { "The harness itself failed. This says nothing about the system under test." }

@@ -161,7 +161,7 @@ pub(super) fn errors_section(metrics: &Metrics) -> Markup {
             (fold::table("stack", "errors", head, rows))
             p.note {
                 "A failed operation had no effect, an unknown operation may have had one, and a \
-                dropped operation was never sent. Errors that differ only in numbers share a row."
+                dropped operation was never sent. Errors that differ only in numbers share a row, with # for those numbers."
             }
         }
     }

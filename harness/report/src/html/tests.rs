@@ -30,6 +30,7 @@ fn page(run: &RunInfo, events: &[Event], checks: Vec<Check>) -> String {
         results: &results,
         events,
         faults: &faults,
+        failures: &[],
         logs: &logs,
         lines: &lines,
     })
@@ -151,6 +152,7 @@ fn only_a_page_with_exit_code_0_is_called_valid() {
             results: &results,
             events: &events,
             faults: &[],
+            failures: &[],
             logs: &[],
             lines: &[],
         });
@@ -183,7 +185,8 @@ fn measured(ops: &[Op], faults: &[FaultRecord], facts: &RunFacts, load: LoadReco
     let results =
         &analysis::analyze(None, run, facts, events, faults, vec![fixtures::valid_check()]);
     let measurement = Measurement::new(Recording::new(run, facts, events, faults), Some(load));
-    let input = ReportInput { run, facts, results, events, faults, logs: &[], lines: &[] };
+    let input =
+        ReportInput { run, facts, results, events, faults, failures: &[], logs: &[], lines: &[] };
     render_with(&input, &measurement, None)
 }
 

@@ -9,7 +9,7 @@ use workloads::moments;
 use crate::html::evidence::render_prose;
 use crate::html::operation_table::operation_table;
 use crate::html::plot::Size;
-use crate::html::{anomaly, counterexample, lanes};
+use crate::html::{ShownFailure, anomaly, counterexample, lanes};
 use crate::numbers::FaultWindow;
 use crate::{combined, words};
 
@@ -29,6 +29,23 @@ pub(super) struct Violation<'a> {
     faults: Option<&'a [FaultWindow]>,
     /// Tells the drawings of a page apart.
     position: usize,
+    /// The failure of a run whose example this is.
+    failure: Option<&'a ShownFailure>,
+}
+
+/// What the verifier says about a counterexample.
+pub fn verification(is_verified: Option<bool>) -> &'static str {
+    match is_verified {
+        Some(true) => {
+            "A verifier that shares no code with the checkers has confirmed this counterexample in the history."
+        }
+        Some(false) => {
+            "The verifier has refuted this counterexample. That is a bug in Breakwater; please report it."
+        }
+        None => {
+            "The verifier has no rule that proves this counterexample, so it rests on the checker alone."
+        }
+    }
 }
 
 impl<'a> Violation<'a> {
@@ -41,10 +58,31 @@ impl<'a> Violation<'a> {
         for check in checks {
             let counterexamples = check.counterexamples.iter().map(Proof::Counterexample);
             for proof in counterexamples.chain(check.anomalies.iter().map(Proof::Anomaly)) {
-                all.push(Violation { check, proof, faults, position: all.len() });
+                all.push(Violation { check, proof, faults, position: all.len(), failure: None });
             }
         }
         all
+    }
+
+    /// The examples of a run's failures, and then the other violations of its `checks`.
+    pub(super) fn of_run(
+        examples: &'a [(&'a ShownFailure, Check)],
+        checks: &'a [Check],
+        faults: &'a [FaultWindow],
+    ) -> Vec<Violation<'a>> {
+        let of = |checks| Violation::all(checks, Some(faults));
+        let of_failures = examples.iter().filter_map(|(failure, check)| {
+            Some(Violation { failure: Some(failure), ..of(std::slice::from_ref(check)).pop()? })
+        });
+        let mut all = Vec::from_iter(of_failures);
+        let identity = |violation: &Violation<'a>| {
+            Vec::from_iter(
+                violation.operations().iter().map(|it| (it.invoke_index, it.invoke_time)),
+            )
+        };
+        let shown = Vec::from_iter(all.iter().map(identity));
+        all.extend(of(checks).into_iter().filter(|it| !shown.contains(&identity(it))));
+        (0..).zip(all).map(|(position, it)| Violation { position, ..it }).collect()
     }
 
     pub(super) fn operations(&self) -> &'a [CounterexampleOperation] {
@@ -89,6 +127,7 @@ impl<'a> Violation<'a> {
                     (anomaly::figure(anomaly, faults, self.position, size))
                 },
             }
+            @if let Some(failure) = self.failure { p { (failure.times.links("")) } }
         }
     }
 
@@ -102,6 +141,9 @@ impl<'a> Violation<'a> {
                     Proof::Anomaly(anomaly) => (operation_table(&anomaly.operations, None)),
                 }
             }
+            @if let Some(failure) = self.failure.filter(|_| self.operations().iter().all(|it| it.invoke_index != u64::MAX)) {
+                p.note { (verification(failure.is_verified)) }
+            }
             @if let Some(faults) = self.faults { (faults_around(self.operations(), faults)) }
         }
     }
@@ -110,7 +152,7 @@ impl<'a> Violation<'a> {
 /// The violations after the first, folded, and what the checks say about all their violations.
 pub(super) fn other_violations_section(checks: &[Check], others: &[Violation<'_>]) -> Markup {
     html! {
-        @if !others.is_empty() { h3 { (words::format_count(others.len() as u64, "more violation")) } }
+        @if !others.is_empty() { h3 { (words::format_count(others.len() as u64, "more example")) } }
         @for other in others {
             details.other { summary { (other.heading()) } (other.explanation_and_figure(Size::Wide)) (other.details()) }
         }

@@ -249,10 +249,23 @@ fn row(scope: Scope, Samples { due, served }: &Samples) -> Row {
 pub struct ErrorCount {
     /// The outcome of these operations.
     pub outcome: Outcome,
-    /// The error of the first operation. The errors of the others differ from it in numbers at most.
+    /// The error of these operations, with `#` for each number in which their errors differ.
     pub reason: String,
     /// The number of these operations.
     pub count: u64,
+}
+
+/// `one` with `#` for each number that is different in `other`. Both have the same text between their numbers.
+fn common_form(one: &str, other: &str) -> String {
+    let is_text = |sign: char| !sign.is_ascii_digit() && sign != '#';
+    let pairs = one
+        .split_inclusive(is_text)
+        .zip(other.split_inclusive(is_text).chain(std::iter::repeat("")));
+    let common = pairs.map(|(one, other)| match one == other {
+        true => one.to_owned(),
+        false => format!("#{}", one.trim_start_matches(|sign| !is_text(sign))),
+    });
+    common.collect()
 }
 
 pub(super) fn errors(operations: &[ScheduledOperation<'_>]) -> Vec<ErrorCount> {
@@ -267,11 +280,15 @@ pub(super) fn errors(operations: &[ScheduledOperation<'_>]) -> Vec<ErrorCount> {
                 }
                 _ => "no reason was given",
             });
-            ErrorCount { outcome, reason: words::shorten(reason, REASON_LENGTH_MAX), count: 0 }
+            ErrorCount { outcome, reason: reason.to_owned(), count: 0 }
         });
         entry.count += count;
+        if let Some(error) = error.filter(|error| *error != entry.reason) {
+            entry.reason = common_form(&entry.reason, error);
+        }
     }
     let mut errors = Vec::from_iter(counts.into_values().flat_map(BTreeMap::into_values));
+    errors.iter_mut().for_each(|it| it.reason = words::shorten(&it.reason, REASON_LENGTH_MAX));
     errors.sort_by_key(|error| Reverse(error.count));
     let mut others: BTreeMap<Outcome, u64> = BTreeMap::new();
     for rare in errors.split_off(REASONS_MAX.min(errors.len())) {
@@ -281,4 +298,17 @@ pub(super) fn errors(operations: &[ScheduledOperation<'_>]) -> Vec<ErrorCount> {
         errors.push(ErrorCount { outcome, reason: "other reasons".to_owned(), count });
     }
     errors
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn errors_of_several_nodes_are_not_filed_under_one_address() {
+        let errors = ["10.0.0.1:7000 is down", "10.0.0.12:7000 is down", "10.0.0.3:7000 is down"];
+        let common = errors.iter().fold(errors[0].to_owned(), |all, next| common_form(&all, next));
+        assert_eq!(common, "10.0.0.#:7000 is down");
+        assert_eq!(common_form("term 7", "term 18"), "term #");
+    }
 }

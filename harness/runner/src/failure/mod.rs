@@ -19,6 +19,7 @@ mod trigger;
 use std::ops::Range;
 
 use record::NodeId;
+use report::html::FailureTimes;
 use serde::{Deserialize, Serialize};
 use systems::ClientFailure;
 use workloads::checker::{Check, CounterexampleOperation, Verdict};
@@ -130,6 +131,9 @@ pub struct Failure {
     /// For a spin: whether the loop went on while all other threads could run, so that the simulation is not its cause.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_endless: bool,
+    /// Whether the verifier has confirmed or refuted the counterexample. `None` if it could do neither.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub is_verified: Option<bool>,
 }
 
 impl Failure {
@@ -150,6 +154,7 @@ impl Failure {
             is_first_of_last_process: false,
             stack: None,
             is_endless: false,
+            is_verified: None,
         }
     }
 
@@ -178,6 +183,16 @@ impl Failure {
     /// The nodes that had this failure.
     pub fn nodes(&self) -> Vec<NodeId> {
         if self.all_nodes.is_empty() { Vec::from_iter(self.node) } else { self.all_nodes.clone() }
+    }
+
+    /// The moments at which to read the nodes' logs.
+    pub fn times(&self) -> FailureTimes {
+        let shown = self.span.as_ref().map(|span| span.end);
+        let is_missing = self.signature.is_loss() || self.signature.has_anomaly(&[REPLICA_BEHIND]);
+        FailureTimes {
+            shown,
+            first_missed: self.first_sign.filter(|it| is_missing && Some(*it) != shown),
+        }
     }
 
     /// The signal or status with which the failed process ended, if it did.

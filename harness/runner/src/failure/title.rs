@@ -157,6 +157,10 @@ pub fn of(failure: &Failure, faults: &[FaultRecord]) -> String {
             format!("Impossible result{}{}", operation.unwrap_or_default(), node("on"))
         }
         (check, anomaly) => match anomaly.and_then(describe_anomaly) {
+            Some(what) if failure.wrong_operation().is_some_and(|wrong| wrong.f == "cas") => what
+                .replace("Stale read", "Cas on a stale value")
+                .replace("Read that", "Cas that")
+                .replace("{on}", &node("on")),
             Some(what) => what.replace("{on}", &node("on")),
             // Only the checker of a user has other anomalies.
             None => format!("Violation of {}{}", anomaly.unwrap_or(check), node("on")),
@@ -243,8 +247,12 @@ fn fault_phrase(failure: &Failure, faults: &[FaultRecord]) -> String {
     if begun.is_empty() {
         return " without faults".to_owned();
     }
+    let is_active =
+        |fault: &&FaultRecord| fault.healed_time.is_none_or(|healed| Some(healed) > end);
+    let is_answer = failure.signature.is_wrong_data() && !failure.signature.is_loss();
+    let when = if is_answer && earlier.iter().any(is_active) { "during" } else { "after" };
     let named = single("during", &active)
-        .or_else(|| single("after", &earlier).filter(|_| kinds(&begun).len() == 1));
+        .or_else(|| single(when, &earlier).filter(|_| kinds(&begun).len() == 1));
     named.unwrap_or_else(|| {
         format!(", {}", seen_with(&Vec::from_iter(kinds(&begun).iter().map(String::as_str))))
     })

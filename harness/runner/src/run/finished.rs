@@ -83,7 +83,7 @@ pub fn judge_recorded<'a>(folder: &Path, run: &'a RecordedRun) -> anyhow::Result
     checks.extend(recorded_run::node_checks(folder)?);
     let recording = Recording::new(&run.info, &run.facts, &run.events, &run.faults);
     let judged = analysis::analyze_with_metrics(Some(folder), recording, checks);
-    files::write_judged(folder, &judged)?;
     detection::write(folder, &judged.results)?;
+    files::write_judged(folder, &judged, &detection::shown(folder))?;
     Ok(judged)
 }

@@ -320,15 +320,11 @@ fn write_results(
     judged: &Judged<'_>,
     is_disposable: bool,
 ) -> Result<(), WriteError> {
+    detection::write(folder, &judged.results)?;
     if is_disposable && judged.results.exit() == Exit::Valid {
-        files::write_json(&folder.join("results.json"), &judged.results)?;
-        detection::write(folder, &judged.results)?;
-        if detection::read(folder).is_empty() {
-            return Ok(());
-        }
+        return files::write_json(&folder.join("results.json"), &judged.results);
     }
-    files::write_judged(folder, judged)?;
-    detection::write(folder, &judged.results)
+    files::write_judged(folder, judged, &detection::shown(folder)).map(drop)
 }
 
 /// Removes the data of the run from a cluster that the harness does not run.

@@ -122,12 +122,23 @@ pub(crate) struct Visibility<'a> {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct BehindRead<'a> {
     pub read: TimedOperation<'a>,
-    /// The earliest write that `read` has missed.
+    /// The earliest write that `read` has missed, if the `lack` is a [`Lack::Write`]. Otherwise the last write
+    /// before `read`, which `read` may well include.
     pub write: TimedOperation<'a>,
+    pub lack: Lack,
     /// Whether a read that was sent later shows a missed write.
     pub(crate) arrives_later: bool,
     /// The time at which the node of `read` had first returned a missed write itself, if it had.
     pub(crate) shown_by_node_at: Option<u64>,
+}
+
+/// What a read is known to lack. A sum does not tell which of its writes are missing.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Lack {
+    Write,
+    /// The counter was at least at this value when the read began.
+    Additions(i64),
+    Transfers,
 }
 
 /// What the final reads show of one object that has acknowledged writes.
@@ -236,8 +247,8 @@ impl<'a> Visibility<'a> {
         let behind = reads.iter().zip(&lacking).filter_map(|(read, lacks)| {
             let rival = rival.filter(|it| it.value != read.value && source(read).is_some());
             let write = lost.or(lacks.values().next().copied()).or(rival)?.operation;
-            let read = read.operation;
-            Some(BehindRead { read, write, arrives_later: false, shown_by_node_at: None })
+            let (read, lack) = (read.operation, index.lack(read));
+            Some(BehindRead { read, write, lack, arrives_later: false, shown_by_node_at: None })
         });
         FinalState {
             name: name.clone(),

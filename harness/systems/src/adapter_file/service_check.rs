@@ -37,13 +37,16 @@ pub(super) fn check(adapter: &Adapter) -> Result<(), Mistake> {
     require(adapter.upgrade.is_none(), "upgrade", "services cannot be upgraded")?;
     let reason = "each service has its own number of nodes";
     require(!adapter.hunt.options.contains_key("nodes"), "hunt.options.nodes", reason)?;
-    let Node { image, start, env, files, mounts, ready, .. } = &adapter.node;
+    let Node { image, start, env, files, mounts, ready, wait_for_first, stop_timeout, .. } =
+        &adapter.node;
     let is_unused = image.is_none()
         && start.is_empty()
         && env.is_empty()
         && files.is_empty()
         && mounts.is_empty()
-        && ready.is_none();
+        && ready.is_none()
+        && !wait_for_first
+        && stop_timeout.is_none();
     let reason = "in a file with services, it may contain only `sealed`, `assertions`, \
                   `keeps-data` and `start-timeout`";
     require(is_unused, "node", reason)?;

@@ -11,7 +11,7 @@ use super::cycle::{elements, reads, writes};
 use super::document::Claim;
 use super::impossible::all_explained;
 use super::verify::{History, Outcome};
-use super::{Kept, Object};
+use super::{Kept, Object, missed};
 
 /// Whether the claimed anomaly is in the history.
 pub(super) fn verify_claim(
@@ -28,7 +28,12 @@ pub(super) fn verify_claim(
             None => return Outcome::Refuted(format!("event {index} is not an invocation")),
         }
     }
+    let is_miss = missed::KINDS.contains(&claim.kind.as_str());
     let shown = match (model, claim.kind.as_str()) {
+        ("counter", kind) if is_miss || kind.starts_with("counter-") => {
+            missed::is_out_of_bounds(&few, kind != "counter-too-high", history)
+        }
+        _ if is_miss && few.len() == 2 => Some(missed::is_missed(few[0], few[1], history)),
         ("list-append" | "rw-register", kind) => {
             if property.contains("read-uncommitted") {
                 return Outcome::Unproved(format!("{property} may allow {kind}"));
@@ -75,12 +80,12 @@ fn not_sequential(model: &str, key: &Option<Value>, history: &History<'_>) -> Ou
     }
 }
 
-fn is_ok(operation: &Operation) -> bool {
+pub(super) fn is_ok(operation: &Operation) -> bool {
     operation.outcome == Ended::Ok
 }
 
 /// Whether the first operation ended before the second began.
-fn before(one: &Operation, other: &Operation) -> bool {
+pub(super) fn before(one: &Operation, other: &Operation) -> bool {
     is_ok(one) && one.complete_index.is_some_and(|end| end < other.invoke_index)
 }
 
@@ -141,7 +146,10 @@ fn taken(operation: &Operation) -> &[Value] {
     }
 }
 
-fn of_key<'a>(key: &Option<Value>, history: &History<'a>) -> impl Iterator<Item = &'a Operation> {
+pub(super) fn of_key<'a>(
+    key: &Option<Value>,
+    history: &History<'a>,
+) -> impl Iterator<Item = &'a Operation> {
     history.operations.iter().filter(move |it| it.key == *key)
 }
 

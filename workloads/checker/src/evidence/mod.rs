@@ -19,6 +19,7 @@ mod closure;
 mod cycle;
 mod document;
 mod impossible;
+mod missed;
 mod numbered;
 mod object;
 mod order;

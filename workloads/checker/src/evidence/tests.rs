@@ -483,3 +483,26 @@ fn cycles_of_versions_are_never_refuted() {
         }
     }
 }
+
+#[test]
+fn a_missed_write_is_confirmed_only_if_the_read_lacks_it() {
+    let is_confirmed = |model, kind: &str, operations: &[Operation], few: &[usize]| {
+        let few = few.iter().map(|position| operations[*position].invoke_index).collect();
+        let claims = vec![Claim { kind: kind.to_owned(), key: None, operations: few }];
+        let evidence = Evidence { claims, ..evidence(model, Verdict::Invalid) };
+        verify(&evidence, operations).outcome == Outcome::Confirmed
+    };
+    let missed = |text, few: &[usize]| is_confirmed("register", "lost-write", &parse(text), few);
+    assert!(missed("p0 w1 ; p0 w2 ; p1 r1", &[1, 2]));
+    assert!(!missed("p0 w1 ; p0 w2 ; p1 r2", &[0, 2]), "a later write hides it");
+    assert!(!missed("p0 w1 ; p2 w2? ; p1 r1", &[1, 2]), "it may never have happened");
+    assert!(missed("p0 w1 ; p2 w2? ; p1 r2 ; p1 r1", &[1, 3]));
+
+    let counter = crate::script::parse_script(
+        "0 add 2 ; 1 add 5 ? ; 2 read -> 1 ; 2 read -> 7 ; 2 read -> 8",
+    );
+    let out_of_bounds =
+        |kind| [2, 3, 4].map(|read| is_confirmed("counter", kind, &counter, &[read]));
+    assert_eq!(out_of_bounds("counter-too-low"), [true, false, false]);
+    assert_eq!(out_of_bounds("counter-too-high"), [false, false, true]);
+}

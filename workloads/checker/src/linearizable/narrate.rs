@@ -204,7 +204,8 @@ impl<M: Model> Narrator<'_, M> {
         } else {
             match self.later(older, begun) {
                 Later::Known(value) => format!(
-                    "{again}, so {name}'s read was stale: {} was found even later.",
+                    "{again}, so {name}'s read was stale: a later operation found {}, which had \
+                     been written before {name} began.",
                     self.value(value)
                 ),
                 Later::Old(times) => format!(

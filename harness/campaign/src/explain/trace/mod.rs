@@ -112,6 +112,6 @@ pub(crate) fn publish(folder: &Path, trace: &Trace) -> anyhow::Result<()> {
     files::write_json(&claim(folder.join(trace::FILE))?, trace)?;
     let run = RecordedRun::read(folder)?;
     let results = recorded_run::results(folder)?;
-    files::write_report(folder, &run.info, &run.facts, &results, &run.events, &run.faults)?;
+    files::write_report(folder, &run, &results, &runner::run::detection::shown(folder))?;
     Ok(())
 }

@@ -185,7 +185,7 @@ impl BranchRunner<'_> {
             let outcome = self.outcome(at, &run)?;
             let is_valid = outcome == OracleAnswer::Passed;
             if !is_valid && outcome != OracleAnswer::Same {
-                self.progress.note(&format!("{:>10}  a future: {outcome}", words::format_time(at)));
+                self.progress.note(&format!("{:>10}  a branch: {outcome}", words::format_time(at)));
             }
             outcomes.push(outcome);
             if is_valid {

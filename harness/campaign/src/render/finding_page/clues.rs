@@ -2,10 +2,11 @@
 //! error, and the changes of leader.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use logs::pattern::strip_numbers;
+use record::{NodeId, refusal};
 use report::log_text::log_text;
 use report::node_log::{self, Level, LineKind, LogLine};
 use report::recorded_run::RecordedRun;
@@ -21,6 +22,8 @@ use crate::outcome::UsualLines;
 const LAST_MAX: usize = 6;
 /// Maximum number of lines in an excerpt of rare log lines.
 const RARE_MAX: usize = 5;
+/// A line without a warning is not rare if the nodes have logged it more often than this.
+const RARE_TIMES_MAX: u64 = 5;
 /// Maximum number of leader changes to list.
 const CHANGES_MAX: usize = 8;
 /// Number of log lines to show before a crash message, unless a stack trace begins earlier.
@@ -63,6 +66,12 @@ impl FailureContext {
             .flat_map(|fault| &fault.targets);
         let concerned: Vec<String> =
             failure.node.iter().chain(targets).map(ToString::to_string).collect();
+        // A node that restarts prints its configuration again, and those lines would look rare.
+        let first_start =
+            (1..=run.info.nodes).flat_map(|node| node_log::texts_until(folder, NodeId(node), 0));
+        let first_start = BTreeSet::from_iter(first_start.map(|text| strip_numbers(&text)));
+        let mut unusual = kinds.clone();
+        unusual.retain(|kind| !first_start.contains(&strip_numbers(&kind.first.text)));
         // Among several services, the target of the last fault says little.
         let has_services = run.info.services_text().is_some();
         let node = concerned.first().filter(|_| failure.node.is_some() || !has_services);
@@ -78,7 +87,7 @@ impl FailureContext {
                 &node_log::of_run(folder, &run.facts),
                 end,
             ),
-            false => unusual_lines(&kinds, &concerned, usual, last.as_ref()),
+            false => unusual_lines(&unusual, &concerned, usual, last.as_ref()),
         };
         let stack = failure.stack.as_ref().filter(|stack| !stack.lines.is_empty());
         let heading = "The stack of the thread".to_owned();
@@ -129,7 +138,12 @@ fn last_lines(kinds: &[LineKind], node: &str) -> Option<Excerpt> {
     let own = Vec::from_iter(kinds.iter().filter(|kind| kind.last.node == node));
     let last = own.rchunks(LAST_MAX).next()?;
     let shown = |kind: &&LineKind| {
-        format!("{}  {}{}", words::format_time(kind.last.time), kind.last.text, repeats(kind.times))
+        format!(
+            "{}  {}{}",
+            words::format_time(kind.last.time),
+            kind.last.text,
+            repeats(kind.times, "")
+        )
     };
     Some(Excerpt {
         heading: format!("The last lines of {node}"),
@@ -138,8 +152,8 @@ fn last_lines(kinds: &[LineKind], node: &str) -> Option<Excerpt> {
     })
 }
 
-fn repeats(times: u64) -> String {
-    if times > 1 { format!("  [{times} such lines]") } else { String::new() }
+fn repeats(times: u64, place: &str) -> String {
+    if times > 1 { format!("  [{times} such lines{place}]") } else { String::new() }
 }
 
 /// Up to two excerpts: the log lines that no valid run had, and the rarest other lines that are not
@@ -164,6 +178,7 @@ fn unusual_lines(
     });
     let (new, mut rare): (Vec<_>, Vec<_>) =
         all.into_iter().partition(|(line, _)| usual.runs_with(&line.text) == Some(0));
+    rare.retain(|(line, times)| line.level > Level::Info || *times <= RARE_TIMES_MAX);
     rare.retain(|(line, _)| {
         !shown.iter().flat_map(|shown| &shown.lines).any(|other| other.contains(line.text.trim()))
     });
@@ -176,7 +191,7 @@ fn unusual_lines(
                 words::format_time(line.time),
                 line.node,
                 line.text,
-                repeats(*times)
+                repeats(*times, " on all nodes together")
             )
         };
         (!lines.is_empty()).then(|| Excerpt {
@@ -187,7 +202,7 @@ fn unusual_lines(
     };
     let lacked =
         format!("Log lines that {} did not have", words::format_count(usual.runs, "valid run"));
-    [(lacked, new), ("Rare log lines before the failure".to_owned(), rare)]
+    [(lacked, new), ("Warnings and rare log lines before the failure".to_owned(), rare)]
         .into_iter()
         .filter_map(excerpt)
         .collect()
@@ -209,12 +224,15 @@ fn leaders(run: &RecordedRun, end: u64) -> Vec<String> {
         let nodes = if nodes.is_empty() { "none".to_owned() } else { words::join_with_and(nodes) };
         format!("from {}: {nodes}", words::format_time(*time))
     };
-    changes[changes.len().saturating_sub(CHANGES_MAX)..].iter().map(line).collect()
+    let (earlier, last) = changes.split_at(changes.len().saturating_sub(CHANGES_MAX));
+    let earlier = (!earlier.is_empty())
+        .then(|| format!("after {}", words::format_count(earlier.len() as u64, "earlier change")));
+    earlier.into_iter().chain(last.iter().map(line)).collect()
 }
 
 /// Describes the last client error on `node`, or on any node if that is `None`. For a wrong answer,
-/// only errors up to that answer count; a crash causes its errors afterwards. A refused `cas` is
-/// not an error.
+/// only errors up to that answer count; a crash causes its errors afterwards. A correct "no", such
+/// as that of a `cas`, is not an error.
 fn client_error(run: &RecordedRun, node: Option<&String>, failure: &Failure) -> Option<String> {
     let wrong = failure.span.as_ref().filter(|_| !failure.operations().is_empty());
     let end = wrong.map_or(u64::MAX, |span| span.end);
@@ -224,8 +242,10 @@ fn client_error(run: &RecordedRun, node: Option<&String>, failure: &Failure) -> 
             .rev()
             .filter(|event| event.time <= end && event.error.is_some() && event.node.is_some())
     };
-    let is_refused_cas = |event: &&Event| event.f == "cas" && event.kind == EventKind::Fail;
-    let mut errors = errors().filter(|event| !is_refused_cas(event));
+    let is_refusal = |event: &&Event| {
+        event.kind == EventKind::Fail && event.error.as_deref().is_some_and(refusal::is_correct)
+    };
+    let mut errors = errors().filter(|event| !is_refusal(event));
     let event = errors.find(|event| node.is_none_or(|node| event.node.as_deref() == Some(node)))?;
     let error = words::shorten(event.error.as_deref()?, LINE_MAX);
     Some(format!(

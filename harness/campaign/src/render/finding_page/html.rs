@@ -5,7 +5,7 @@ use report::html::{cause, event_list, picture, words_apart};
 use report::words;
 
 use super::clues::Excerpt;
-use super::{BugReport, ShownRun};
+use super::{BugReport, ShownRun, VARIANTS};
 use crate::render::inline::{Part, parts};
 use crate::render::page::{page, report_link};
 
@@ -18,7 +18,10 @@ pub(super) fn render(report: &BugReport<'_>) -> String {
             p.run { "Breakwater finding " (report.number) " in " (report.system) }
             h1 { (report.finding.title()) }
             p { (report.verdict_sentence()) }
-            div.command { code { (words_apart(&report.command(report.scenario_file.as_deref()))) } }
+            @if let Some(file) = report.scenario_file.as_deref().filter(|_| !report.has_harness_image()) {
+                p.note { "Repeat it in the folder that has these results, or " a href="#reproduction" { "elsewhere" } ":" }
+                div.command { code { (words_apart(&report.command(Some(file)))) } }
+            }
             @for remark in report.remarks() { div.callout { (with_code(&remark)) } }
         }
         (first_screen(report))
@@ -43,6 +46,9 @@ fn first_screen(report: &BugReport<'_>) -> Markup {
             } @else {
                 p.lead { (report.conclusion()) }
                 (drawing)
+            }
+            @if let Some(folder) = &report.finding.smallest.run.folder {
+                p { (run.failure.times().links(&format!(".{}", report_link(folder)))) }
             }
             div.clues {
                 div { (faults(report, run)) }
@@ -94,9 +100,17 @@ fn details(report: &BugReport<'_>) -> Markup {
                 div.scroll { pre { @for operation in &shown.operations { (operation.trim()) "\n" } } }
             }
             @if !shown.explanation.is_empty() { ol.explanation { @for step in &shown.explanation { li { (step) } } } }
+            @if let Some(verification) = report.run.as_ref().and_then(ShownRun::verification) { p.note { (verification) } }
             @if !report.finding.other_failures.is_empty() {
                 h3 { "Other symptoms" }
                 ul.plain { @for symptom in report.finding.other_failures.keys() { li { (symptom) } } }
+            }
+            @let variants = report.finding.variants();
+            @if variants.len() > 1 {
+                h3 { (VARIANTS) }
+                ul.plain { @for (text, folder) in &variants { li {
+                    @if let Some(folder) = folder { a href={ "." (report_link(folder)) } { (text) } } @else { (text) }
+                } } }
             }
             dl.values { @for fact in &report.facts { div { dt { (fact.name) } dd { (fact.value) } } } }
         }
@@ -133,7 +147,7 @@ fn with_code(text: &str) -> Markup {
 
 fn reproduction(report: &BugReport<'_>) -> Markup {
     html! {
-        section {
+        section #reproduction {
             h2 { "Reproduction" }
             p { (report.instructions()) }
             div.command { code { (words_apart(&report.command(None))) } }

@@ -3,13 +3,14 @@
 use report::trace::{Contrast, LOSSES, Row};
 use report::words;
 
-use super::{BugReport, ShownRun, sketch};
+use super::{BugReport, ShownRun, VARIANTS, sketch};
 use crate::render::markdown::JobSummary;
 
 /// Number of calling functions to show for each traced event.
 const CALLERS: usize = 3;
 const ABOUT_SCRIPTS: &str = "Each node had an IP address of its own. To run all nodes on one Linux machine, \
-    replace the first three numbers of each address with `127.0.0`.";
+    replace the first three numbers of each address with `127.0.0`. Paths that begin with `./` are in the folder of \
+    the adapter file, and `harness` is the executable of Breakwater.";
 
 pub(super) fn render(report: &BugReport<'_>) -> JobSummary {
     let mut text = JobSummary::new(&report.title());
@@ -28,14 +29,17 @@ pub(super) fn render(report: &BugReport<'_>) -> JobSummary {
         [shown.summary.clone()].into_iter().chain(operations).chain(steps).collect();
     block(&mut text, "Observation", &observation);
     if let Some(run) = &report.run {
+        run.verification().into_iter().for_each(|sentence| text.paragraph(sentence));
         let picture = sketch::draw_timeline(&run.failure, &run.results.fault_windows);
-        block(&mut text, "Order of the requests", &picture);
+        block(&mut text, "Order of events", &picture);
         block(&mut text, "Leaders", &run.clues.leaders);
         run.clues.logs.iter().for_each(|log| block(&mut text, &log.heading, &log.lines));
         block(&mut text, "The client's last error", run.clues.client_error.as_slice());
     }
     let symptoms = Vec::from_iter(report.finding.other_failures.keys().cloned());
     block(&mut text, "Other symptoms", &symptoms);
+    let variants = Vec::from_iter(report.finding.variants().into_iter().map(|(text, _)| text));
+    block(&mut text, VARIANTS, if variants.len() > 1 { &variants } else { &[] });
     add_trace(&mut text, report);
     if let Some(run) = report.run.as_ref().filter(|run| !run.start_scripts.is_empty()) {
         text.heading("Command lines and configuration");

@@ -13,11 +13,12 @@ mod steps;
 
 use std::path::{Path, PathBuf};
 
+use record::{FaultOutcome, program};
 use report::recorded_run::RecordedRun;
 use report::results::{ADAPTER_FILE, REQUESTS, Results, RunInfo};
 use report::trace::{Row, Trace};
 use report::{disk_losses, files, recorded_run, words};
-use runner::failure::{Failure, START};
+use runner::failure::{Failure, RECOVERY, START};
 use runner::run::detection;
 use runner::run::records::own_files::{self, claim};
 use runner::run::records::recorded_images;
@@ -37,11 +38,14 @@ use crate::outcome::{RunFailure, STORE_SIMULATION, ShrinkStage, UsualLines};
 use crate::stored::findings::FindingJson;
 
 const EXTENSIONS: [&str; 3] = ["html", "md", "toml"];
-/// The options of a run that change the system under test, and are therefore listed on the page.
-const SETTINGS: [&str; 6] = ["settings", "snapshot-entries", "read-mode", "fsync", "shards", "bug"];
+/// The options of a run that change the system under test or its promise, and are therefore listed on the page.
+const SETTINGS: [&str; 8] =
+    ["settings", "snapshot-entries", "read-mode", "judge-as", "property", "fsync", "shards", "bug"];
 
 /// Maximum number of lost files that a page names at its top.
 const LOST_FILES_MAX: usize = 3;
+
+const VARIANTS: &str = "The runs of this finding, which may have different causes";
 
 const OVERLOAD: &str = "The load exceeded the system's fault-free throughput, which may be the \
                         cause. Try the scenario with a lower --rate.";
@@ -232,7 +236,7 @@ impl ShownRun {
         let RecordedRun { info, faults, .. } = &self.recorded;
         let fact = |name, value| PageFact { name, value };
         let rate = self.scenario.options.get("rate").unwrap_or_default();
-        let mut facts = vec![fact("Version", version(info))];
+        let mut facts = vec![fact("System", version(info))];
         let images = recorded_images::of_run(info);
         facts.extend(images.map(|(source, digest)| fact("Image", format!("{source}, {digest}"))));
         facts.push(fact("Settings", settings(info)));
@@ -244,7 +248,16 @@ impl ShownRun {
             false => disk_losses::describe_disk_model(faults),
         };
         facts.extend(model.map(|model| fact("Disks", format!("It {model}."))));
+        let zero = Some(self.recorded.facts.describe_time_zero()).filter(|it| !it.is_empty());
+        facts.extend(zero.map(|zero| fact("Times", zero)));
         facts
+    }
+
+    /// What the verifier says about the counterexample. `None` unless the failure has one in the history.
+    fn verification(&self) -> Option<&'static str> {
+        let is_of_history =
+            self.failure.signature.workload.is_some() && !self.failure.operations().is_empty();
+        is_of_history.then(|| report::html::verification(self.failure.is_verified))
     }
 
     /// One line of text for each fault that was injected, sorted by time.
@@ -255,7 +268,9 @@ impl ShownRun {
         began.sort_by_key(|(time, _)| *time);
         let lines = began.into_iter().map(|(time, fault)| {
             let end = fault.healed_time.map_or("the end".to_owned(), words::format_time);
-            format!("{} to {end}: {}", words::format_time(time), fault.description)
+            let doubt =
+                if fault.outcome == FaultOutcome::Indeterminate { " (not confirmed)" } else { "" };
+            format!("{} to {end}: {}{doubt}", words::format_time(time), fault.description)
         });
         lines.collect()
     }
@@ -326,7 +341,10 @@ impl BugReport<'_> {
             run.as_ref().map(|run| run.facts(finding.needs_posix())).unwrap_or_default();
         let with_other_seeds =
             finding.explanation.rate.map(|rate| format!("; in {rate} runs with other seeds"));
-        let after = words::duration((finding.found_after() * 1e9) as u64);
+        // The runs of a preflight end before the clock of their campaign starts.
+        let after = Some(finding.found_after()).filter(|seconds| *seconds >= 1.0);
+        let after =
+            after.map(|seconds| format!(", after {}", words::duration((seconds * 1e9) as u64)));
         facts.extend([
             PageFact {
                 name: "Seen",
@@ -334,7 +352,11 @@ impl BugReport<'_> {
             },
             PageFact {
                 name: "Found by",
-                value: format!("Breakwater {}, after {after}", runner::host::version()),
+                value: format!(
+                    "Breakwater {}{}",
+                    runner::host::version(),
+                    after.unwrap_or_default()
+                ),
             },
         ]);
         let version = run.as_ref().map(|run| version(&run.recorded.info));
@@ -382,6 +404,7 @@ impl BugReport<'_> {
     /// The first sentence of the page, such as `Invalid: this failure occurred in 4 runs.`
     fn verdict_sentence(&self) -> String {
         let verdict = match (self.finding.is_failure(), self.finding.accepted_label()) {
+            (true, _) if self.finding.signature().check == RECOVERY => "Did not recover",
             (true, _) => "Invalid",
             (false, Some(_)) => "Accepted as a known bug",
             (false, None) => "Possible artefact of the simulation",
@@ -404,7 +427,7 @@ impl BugReport<'_> {
                 let run = &self.finding.smallest.run;
                 match scenario.filter(|_| !run.plan.is_empty()) {
                     Some(plan) => ["replay".to_owned(), command_line::quoted(plan.as_os_str())],
-                    None if run.plan.is_empty() => return run.local_command().to_owned(),
+                    None if run.plan.is_empty() => return program::portable(run.local_command()),
                     None => return run.portable_command.clone(),
                 }
             }
@@ -416,7 +439,13 @@ impl BugReport<'_> {
                 ]
             }
         };
-        command_line::with_arguments(&words)
+        // The printed scenario has only the name of a folder outside of the project.
+        let programs = self.run.as_ref().and_then(|run| run.scenario.options.get("programs"));
+        let is_hidden = scenario.is_none()
+            && words[0] == "--scenario"
+            && programs.is_some_and(|it| it.starts_with('/'));
+        program::portable(&command_line::with_arguments(&words))
+            + if is_hidden { " --programs FOLDER" } else { "" }
     }
 
     /// Tells the reader how to use the command, and how reliably it repeats the failure.
@@ -439,7 +468,10 @@ impl BugReport<'_> {
                     the run exactly, in the image that made it."
                 .to_owned();
         }
-        let mut text = format!("Save the scenario as {}.toml. ", self.number);
+        let mut text = format!(
+            "Save the scenario as {}.toml in the project's folder, and run the command there. ",
+            self.number
+        );
         text += match self.finding.explanation.shrink_stage() {
             Some(ShrinkStage::Shrunk) => "The scenario is shrunk. ",
             Some(ShrinkStage::Reduced | ShrinkStage::PartlyShrunk) => {
@@ -456,7 +488,7 @@ impl BugReport<'_> {
             text += " It needs the system's adapter file; if that has moved, pass --adapter FILE.";
         }
         if scenario.options.get("programs").is_some() {
-            text += " Pass --programs FOLDER with the executables of this version.";
+            text += " The option --programs names the folder with the executables of this version.";
         }
         let file = format!("{}.toml", self.number);
         let leave_out = if self.finding.can_be_accepted() { "" } else { " --leave-out TRIGGER" };

@@ -49,8 +49,8 @@ impl Steps {
         if operations.len() > shown.len() {
             let others =
                 words::format_count((operations.len() - shown.len()) as u64, "other request");
-            notes
-                .push(format!("Until then, the clients also sent {others}, which may matter too."));
+            let when = if failure.span.is_some() { "Until then" } else { "During the run" };
+            notes.push(format!("{when}, the clients also sent {others}, which may matter too."));
         }
         let mut faults = Vec::from_iter(
             run.faults.iter().filter(|it| it.installed_time.is_some_and(|time| time <= end)),
@@ -192,26 +192,22 @@ fn beginning_and_end(fault: &FaultRecord, until: u64) -> Vec<(u64, String)> {
 }
 
 /// The end of a sentence about the operation that got a wrong answer.
-fn expected_answer(failure: &Failure) -> String {
+fn expected_answer(failure: &Failure) -> &'static str {
     let signature = &failure.signature;
-    let valid_order = failure.check.counterexamples.first().and_then(|it| it.longest_prefix.last());
-    match valid_order {
-        _ if signature.has_anomaly(&["two-holders"]) => {
-            "is refused, because another client holds the lock".to_owned()
-        }
-        Some(step) => format!(
-            "gives an answer that fits the steps before it, such as one for the state `{}`",
-            step.state
-        ),
-        None if signature.is_loss() || signature.is_old_read() => {
-            "shows the effect of every write that was acknowledged before it".to_owned()
-        }
-        None => "gives an answer that fits the other steps".to_owned(),
+    if signature.has_anomaly(&["two-holders"]) {
+        "is refused, because another client holds the lock"
+    } else if signature.is_loss() || signature.is_old_read() {
+        "shows the effect of every write that was acknowledged before it"
+    } else {
+        "gives an answer that fits the other steps"
     }
 }
 
 fn expected_outcome(run: &RecordedRun, failure: &Failure, guarantee: &str) -> String {
-    let node = failure.node.map_or("Each node".to_owned(), |node| format!("The node {node}"));
+    let node = match failure.nodes()[..] {
+        [node] => format!("The node {node}"),
+        _ => "Each node".to_owned(),
+    };
     match failure.signature.check.as_str() {
         CRASH => format!("{node} keeps running, and logs no fatal error."),
         RECOVERY => {
@@ -224,7 +220,14 @@ fn expected_outcome(run: &RecordedRun, failure: &Failure, guarantee: &str) -> St
 
 fn actual_outcome(failure: &Failure) -> String {
     let at = failure.span.as_ref().map(|span| format!("By {}: ", format_time(span.end)));
+    let nodes = Vec::from_iter(failure.all_nodes.iter().map(ToString::to_string));
     match failure.explanation() {
+        [] if !nodes.is_empty() => format!(
+            "{}{}. The nodes that failed are {}.",
+            at.unwrap_or_default(),
+            failure.sentence().trim_end_matches('.'),
+            words::join_with_and(&nodes)
+        ),
         [] => at.unwrap_or_default() + failure.sentence(),
         explanation => explanation.join(" "),
     }

@@ -16,7 +16,7 @@
 //! | `unwritten.rs` | finds reads of values that no client wrote |
 //! | `first_violation.rs` | finds the faults that began too late to have caused a violation |
 //! | `evidence.rs` | adds the inconclusive checks and the conditions of the run |
-//! | `released.rs` | reconstructs the failures of nodes for runs of earlier releases |
+//! | `stored.rs` | reconstructs the failures of nodes for runs of earlier releases |
 
 pub mod causes;
 pub mod evidence;
@@ -30,17 +30,19 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
-use check::promise;
+use check::promise::{self, Part};
 use platform::output::one_line;
 use report::analysis::Judged;
 use report::exit_code::Exit;
+use report::html::ShownFailure;
 use report::numbers::RecoveryOutcome;
 use report::recorded_run::{self, RecordedRun};
 use report::results::Results;
 use report::{combined, files, node_log, terminal};
+use workloads::checker::evidence::{Evidence, Outcome};
 use workloads::checker::isolation::level_allows;
-use workloads::checker::{Check, Verdict};
-use workloads::history::EventKind;
+use workloads::checker::{Check, CheckOptions, Verdict};
+use workloads::history::{self, Event, EventKind};
 
 pub(crate) use self::first_violation::fault_class_starts;
 use super::logs::crashes::OF_NODES;
@@ -82,10 +84,9 @@ pub fn find(run: &Path, wanted: &Signature) -> Option<Failure> {
     read(run).into_iter().find(|failure| wanted.matches_failure(&failure.signature))
 }
 
-/// The failures of the run in the folder `run` that follow from no other, the most serious first.
-fn by_seriousness(run: &Path) -> Vec<Failure> {
+/// The failures of the run in the folder `run` for its report, the most serious first.
+pub fn shown(run: &Path) -> Vec<ShownFailure> {
     let mut failures = read(run);
-    failures.retain(|failure| failure.caused_by.is_empty());
     failures.sort_by_key(|Failure { signature, .. }| match signature {
         _ if signature.is_loss() => 0,
         _ if signature.is_wrong_data() && !signature.is_stale_read() => 1,
@@ -93,26 +94,28 @@ fn by_seriousness(run: &Path) -> Vec<Failure> {
         _ if signature.is_stale_read() => 3,
         _ => 4,
     });
-    failures
+    let faults = recorded_run::faults(run).unwrap_or_default();
+    let show = |failure: Failure| ShownFailure {
+        title: one_line(&title::of(&failure, &faults)),
+        times: failure.times(),
+        is_consequence: !failure.caused_by.is_empty(),
+        is_verified: failure.is_verified,
+        example: (!failure.operations().is_empty()).then_some(failure.check),
+    };
+    failures.into_iter().map(show).collect()
 }
 
 /// The summary of the run in the folder `run` for the terminal. It is built from the run's failures, because
 /// the checks alone do not tell a lost write from a stale read.
 pub fn summary(run: &Path, judged: &Judged<'_>, report: &str) -> String {
-    let failures = by_seriousness(run);
-    let examples = failures.iter().filter(|it| !it.operations().is_empty()).take(EXAMPLES_MAX);
-    let examples = Vec::from_iter(examples.map(|failure| failure.check.clone()));
+    let mut failures = shown(run);
+    failures.retain(|failure| !failure.is_consequence);
+    let examples = failures.iter().filter_map(|failure| failure.example.clone());
+    let examples = Vec::from_iter(examples.take(EXAMPLES_MAX));
     let colour = terminal::Colour::for_stream(&std::io::stdout());
     let summary = terminal::summary_of(judged, &examples, report, colour);
-    let faults = recorded_run::faults(run).unwrap_or_default();
     let labels = ["found"].into_iter().chain(std::iter::repeat(""));
-    let line = |(label, failure)| {
-        format!(
-            "{label:12}{}
-",
-            one_line(&title::of(failure, &faults))
-        )
-    };
+    let line = |(label, failure): (_, &ShownFailure)| format!("{label:12}{}\n", failure.title);
     summary + &labels.zip(failures.iter().take(FOUND_MAX)).map(line).collect::<String>()
 }
 
@@ -133,7 +136,8 @@ fn list(folder: &Path, results: &Results) -> Vec<Failure> {
     let mut invalid =
         Vec::from_iter(results.checks.iter().filter(|check| check.verdict == Verdict::Invalid));
     let mut all = Vec::new();
-    if let Ok(run) = RecordedRun::read(folder) {
+    let run = RecordedRun::read(folder).ok();
+    if let Some(run) = &run {
         for part in promise::parts_of_run(folder, &run.info).unwrap_or_default() {
             let own = Vec::from_iter(invalid.extract_if(.., |check| {
                 (is_history_check(&check.name) || check.name == DURABILITY)
@@ -143,13 +147,15 @@ fn list(folder: &Path, results: &Results) -> Vec<Failure> {
                 continue;
             }
             let events = part.clients.events(&run.events);
-            all.extend(wrong_data::classify(&own, &part, &events, &run));
+            let mut found = wrong_data::classify(&own, &part, &events, run);
+            verify(&mut found, &part, &events);
+            all.extend(found);
         }
         if invalid.iter().any(|check| check.name == COMMANDS) {
             all.extend(test_commands::failures(&run.events));
         }
     }
-    all.extend(of_nodes(folder, results));
+    all.extend(of_nodes(folder, results, run.as_ref().map_or(&[], |run| &run.events)));
     invalid.retain(|check| {
         ![COMMANDS, CRASH, SPIN].contains(&check.name.as_str())
             || all.iter().all(|failure| failure.signature.check != check.name)
@@ -159,6 +165,24 @@ fn list(folder: &Path, results: &Results) -> Vec<Failure> {
         failure.span = terms::count(&results.facts.roles).err().map(|conflict| conflict.span);
     }
     causes::without_duplicates(all)
+}
+
+/// Lets the verifier, which shares no code with the checkers, compare each counterexample with the history.
+fn verify(failures: &mut [Failure], part: &Part, events: &[Event]) {
+    let Ok(operations) = history::operations(events) else { return };
+    let options = CheckOptions { total: part.workload.total, ..CheckOptions::default() };
+    let expectations = part.expectations();
+    for failure in failures {
+        let own = expectations.iter().find(|expected| expected.property == failure.check.name);
+        let Some(expected) = own.or(expectations.first()) else { continue };
+        let evidence = Evidence::of(&failure.check, expected.model, expected.property, &options);
+        failure.is_verified =
+            match workloads::checker::evidence::verify(&evidence, &operations).outcome {
+                Outcome::Confirmed => Some(true),
+                Outcome::Refuted(_) => Some(false),
+                Outcome::Unproved(_) => None,
+            };
+    }
 }
 
 /// Splits an invalid `check` into failures: one per kind of anomaly, or one per failed assertion.
@@ -210,7 +234,7 @@ fn failure(check: &Check, workload: Option<&str>, anomaly: Option<&str>) -> Fail
 }
 
 /// The crashes, endless loops, failed starts and failed recoveries of the run in `folder`.
-fn of_nodes(folder: &Path, results: &Results) -> Vec<Failure> {
+fn of_nodes(folder: &Path, results: &Results, events: &[Event]) -> Vec<Failure> {
     let facts = &results.facts;
     let mut all =
         read_file(&folder.join(OF_NODES)).unwrap_or_else(|| stored::of_nodes(folder, facts));
@@ -227,6 +251,12 @@ fn of_nodes(folder: &Path, results: &Results) -> Vec<Failure> {
             results.recovery.summary.clone(),
         ));
     }
+    // Nodes that do not recover together are one outage, even if their errors differ.
+    let is_down = |failure: &Failure| failure.signature.check == RECOVERY && failure.node.is_some();
+    let down = BTreeSet::from_iter(all.iter().filter(|it| is_down(it)).flat_map(Failure::nodes));
+    for failure in all.iter_mut().filter(|it| is_down(it) && down.len() > 1) {
+        failure.all_nodes = down.iter().copied().collect();
+    }
     causes::link_to_crashes(
         &mut all,
         recorded_run::info(folder).map_or(u16::MAX, |info| info.nodes),
@@ -238,10 +268,23 @@ fn of_nodes(folder: &Path, results: &Results) -> Vec<Failure> {
             let mut own = lines.iter().filter(|line| Some(&line.node) == node.as_ref());
             let quoted =
                 own.find(|line| node_logs::finding_quotes_line(failure.sentence(), &line.text));
-            failure.span = quoted.map(|line| line.time..line.time);
+            let time = quoted.map(|line| line.time).or_else(|| arrival(folder, failure, events));
+            failure.span = time.map(|time| time..time);
         }
         // Of the same crash on several nodes, the first is the example.
         all.sort_by_key(|failure| failure.span.as_ref().map_or(u64::MAX, |span| span.start));
     }
     all
+}
+
+/// The time at which the line that reports `crash` was logged. `None` if the node went on to answer, because the
+/// line may then be much older than the exit.
+fn arrival(folder: &Path, crash: &Failure, events: &[Event]) -> Option<u64> {
+    let time = node_log::arrival_times(folder, crash.node?)(crash.log_offset?)?;
+    let node = crash.node?.to_string();
+    let mut later = events.iter().filter(|it| it.time > time && it.node.as_deref() == Some(&node));
+    later
+        .find(|it| it.kind != EventKind::Invoke)
+        .is_none_or(|it| it.kind != EventKind::Ok)
+        .then_some(time)
 }

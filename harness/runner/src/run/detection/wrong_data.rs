@@ -239,14 +239,16 @@ fn old_reads(
         BTreeSet::from_iter(late.iter().map(|it| (it.read.node(), is_across_restart(it))));
     let open = open.iter().find(|it| !lagging.contains(&(it.read.node(), is_across_restart(it))));
     let arrived = "A later read shows the missing data, so it was not lost.";
-    let unknown = "No later read shows that A has arrived, but A may have been overwritten first.";
+    let unknown =
+        "No later read shows the missing data, so it was lost, or overwritten before it arrived.";
     let kinds = [
         (WENT_BACK, back.first(), "the restart of its node", arrived),
-        (STALE_READ, stale.first(), "the read began", arrived),
-        (POSSIBLE_LOSS, open, "the read began", unknown),
+        (STALE_READ, stale.first(), "it began", arrived),
+        (POSSIBLE_LOSS, open, "it began", unknown),
     ];
     let of_kind = |(anomaly, behind, moment, conclusion): (_, Option<&BehindRead<'_>>, _, &str)| {
-        let summary = format!("a read missed a write that had taken effect before {moment}");
+        let reader = if behind?.read.invocation.f == "cas" { "cas" } else { "read" };
+        let summary = format!("a {reader} missed a write that had taken effect before {moment}");
         let mut check = Check::new(name, Verdict::Invalid, summary);
         check.anomalies.push(example(anomaly, behind?, conclusion.to_owned()));
         let first_sign = behind?.read.end().filter(|_| anomaly != WENT_BACK);

@@ -11,12 +11,12 @@ use report::operations::TimedOperation;
 use report::results::RunFacts;
 use report::words;
 use workloads::checker::{Anomaly, Check, Verdict};
-use workloads::history::Event;
+use workloads::history::{Event, EventKind};
 use workloads::workload::Workload;
 
 use crate::failure::{DURABILITY, LOST_WRITE, REPLICA_BEHIND};
 use crate::run::judging::test_commands::one_operation;
-use crate::run::visibility::{BehindRead, FinalState, ObjectKind, Visibility};
+use crate::run::visibility::{BehindRead, FinalState, Lack, ObjectKind, Visibility};
 
 /// Minimum time in nanoseconds from the recovery to a read that proves a loss. `convergence` waits
 /// longer than this, so a run with only earlier reads was cut short or is of an earlier release.
@@ -131,27 +131,49 @@ impl<'a> Durability<'a> {
             let keys = words::format_count(states.len() as u64, "key");
             let summary = format!("{which} an acknowledged write, in {keys}");
             let mut check = Check::new(DURABILITY, Verdict::Invalid, summary);
-            let conclusion = format!("The final reads were repeated, and {which} those writes.");
+            let conclusion = format!("The final reads were repeated, and {which} what is missing.");
             check.anomalies.push(example(anomaly, first, conclusion));
             Some((check, states))
         })
     }
 }
 
-/// A write, and a read that has missed it.
+/// A read with the write that it has missed, or alone if its result does not tell which write that is.
 pub(in crate::run) fn example(
     anomaly: &str,
-    behind: &BehindRead<'_>,
+    BehindRead { read, write, lack, .. }: &BehindRead<'_>,
     conclusion: String,
 ) -> Anomaly {
     let shown = |it: &TimedOperation<'_>| one_operation(anomaly, it, it.text(), String::new());
-    let mut example = shown(&behind.write);
-    example.operations.extend(shown(&behind.read).operations);
-    "B".clone_into(&mut example.operations[1].label);
-    example.wrong = vec![1];
-    let missed =
-        "The write A took effect before the read B began, but B does not show all writes up to A.";
-    example.explanation = vec![missed.to_owned(), conclusion];
+    let mut example = shown(read);
+    let missed = match lack {
+        Lack::Additions(sum) => format!(
+            "The additions that were acknowledged before A began add up to {sum}, but A read less."
+        ),
+        Lack::Transfers => {
+            "The balances that A read lack a transfer that was acknowledged before A began, \
+                            whichever transfers of unknown outcome took effect."
+                .to_owned()
+        }
+        Lack::Write => {
+            "B".clone_into(&mut example.operations[0].label);
+            example.operations.splice(..0, shown(write).operations);
+            example.wrong = vec![1];
+            let is_acknowledged = write
+                .completion
+                .is_some_and(|it| it.kind == EventKind::Ok && it.index < read.invocation.index);
+            let effect = match is_acknowledged {
+                true => "A was acknowledged",
+                false => "Another read had returned the value of A",
+            };
+            let miss = match read.invocation.f.as_str() {
+                "cas" => "B succeeded on an older value",
+                _ => "the result of B does not show A",
+            };
+            format!("{effect} before B began, but {miss}.")
+        }
+    };
+    example.explanation = vec![missed, conclusion];
     example
 }
 

@@ -270,10 +270,10 @@ fn violation(
             true => format!("claimed {key}"),
             false => format!("logged {} for {key}", text(&fact.value)),
         };
-        let moment = words::format_time(time);
+        let moment = if time == 0 { "its start".to_owned() } else { words::format_time(time) };
         claims.push(format!("{node} {claim} at {moment}"));
         let line = output::one_line(&words::shorten(line.trim(), LINE_MAX));
-        explanation.push(format!("{label}: at {moment}, {node} logged: {line}"));
+        explanation.push(format!("{label}: at {moment}, {node} logged “{line}”."));
         operations.push(CounterexampleOperation {
             label: label.to_owned(),
             process: node.0.into(),
@@ -292,7 +292,7 @@ fn violation(
         key: None,
         operations,
         edges: Vec::new(),
-        wrong: Vec::new(),
+        wrong: vec![1],
         explanation,
     };
     let summary = format!("the logs disagree about {key}: {}", claims.join(", and "));

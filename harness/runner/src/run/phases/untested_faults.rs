@@ -10,7 +10,7 @@ use workloads::history::{Event, EventKind};
 /// A shorter fault counts only if an operation began under it, or if it ended processes.
 const LENGTH_MIN: Duration = Duration::from_millis(100);
 
-/// Nanoseconds after a shorter crash in which operations still meet a node that has just started.
+/// Nanoseconds after a crash in which operations still meet a node that has just started.
 const AFTER_RESTART: u64 = 1_000_000_000;
 
 /// New records for these faults, with the outcome `indeterminate`.
@@ -36,7 +36,7 @@ pub(in crate::run) fn untested(
         let has_crashed = fault_kind(&fault.kind).is_ok_and(|kind| kind.forgets);
         let is_long = Duration::from_nanos(end - start) >= LENGTH_MIN;
         let is_lasting = has_crashed || is_long;
-        let affected_until = if has_crashed && !is_long { end + AFTER_RESTART } else { end };
+        let affected_until = if has_crashed { end.saturating_add(AFTER_RESTART) } else { end };
         let unaffected = before(if is_lasting { &completions } else { &invocations }, start);
         (before(&invocations, affected_until) <= unaffected).then(|| match fault.healed_time {
             Some(_) => {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use workloads::history::{Event, Value};
 
 use super::accesses::elements;
-use super::{Access, BehindRead, ObjectHistory, ObjectKind, accounts};
+use super::{Access, BehindRead, Lack, ObjectHistory, ObjectKind, accounts};
 
 /// Looks up when the writes of one object took effect, and when its reads have shown each value.
 pub(super) struct ReadIndex<'o, 'a> {
@@ -56,8 +56,8 @@ impl<'o, 'a> ReadIndex<'o, 'a> {
                 before.filter(|write| listed.contains(&write.value) == lists_missing).collect()
             }
             ObjectKind::Counter => {
-                let sum: i64 = before.clone().filter_map(|write| write.value.as_i64()).sum();
-                before.rev().take(1).filter(|_| read.value.as_i64().unwrap_or(0) < sum).collect()
+                let is_low = read.value.as_i64().unwrap_or(0) < self.sum_before(read);
+                before.rev().take(1).filter(|_| is_low).collect()
             }
             ObjectKind::Accounts => before
                 .rev()
@@ -71,6 +71,20 @@ impl<'o, 'a> ReadIndex<'o, 'a> {
                 let is_newer = |write: &Access<'a>| settled.is_some_and(|it| write.sent() >= it);
                 before.filter(|write| is_newer(write) && write.value != read.value).collect()
             }
+        }
+    }
+
+    /// The sum of the additions that were acknowledged before `read` was sent.
+    fn sum_before(&self, read: &Access<'a>) -> i64 {
+        let before = self.writes.iter().filter(|(_, proof)| *proof < read.sent());
+        before.filter_map(|(write, _)| write.value.as_i64()).sum()
+    }
+
+    pub(super) fn lack(&self, read: &Access<'a>) -> Lack {
+        match self.kind {
+            ObjectKind::Counter => Lack::Additions(self.sum_before(read)),
+            ObjectKind::Accounts => Lack::Transfers,
+            _ => Lack::Write,
         }
     }
 
@@ -118,7 +132,7 @@ impl<'o, 'a> ReadIndex<'o, 'a> {
             .filter(|it| is_counter || it.index > write.sent())
             .map(|it| it.time)
             .min();
-        let (read, write) = (read.operation, write.operation);
-        Some(BehindRead { read, write, arrives_later, shown_by_node_at })
+        let (lack, read, write) = (self.lack(read), read.operation, write.operation);
+        Some(BehindRead { read, write, lack, arrives_later, shown_by_node_at })
     }
 }

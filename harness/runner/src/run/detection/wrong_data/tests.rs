@@ -21,7 +21,9 @@ fn failures(part: Part, before: &str, after: &str) -> Vec<Failure> {
         events,
         faults: Vec::new(),
     };
-    classify(&invalid, &part, &run.events, &run)
+    let mut found = classify(&invalid, &part, &run.events, &run);
+    super::super::verify(&mut found, &part, &run.events);
+    found
 }
 
 fn signatures(part: Part, before: &str, after: &str) -> String {
@@ -98,4 +100,25 @@ fn a_loss_is_dated_by_the_first_read_after_which_no_node_shows_the_write() {
     let found = failures(register(), before, EMPTY);
     assert!(found[0].signature.is_loss());
     assert_eq!(found[0].first_sign, Some(7_500_000_000));
+}
+
+#[test]
+fn a_counter_that_is_too_low_blames_no_single_addition() {
+    let before = "n1 add 35; n1 read null 0; n1 add 5; n1 read null 5";
+    let counter = part("counter", ReadMode::Linearizable);
+    let lost = &failures(counter, before, "n1 read null 5; n2 read null 5")[0];
+    assert_eq!(Vec::from_iter(lost.operations().iter().map(|it| &it.text)), ["read -> 5"]);
+    assert!(lost.explanation()[0].contains("add up to 40"), "{lost:?}");
+    assert_eq!(lost.is_verified, Some(true));
+}
+
+#[test]
+fn a_cas_on_an_old_value_is_not_called_a_read() {
+    let before = "n1 write 1; n1 write 2; n2 cas [1,3]; n1 read null 2; n1 write 4";
+    for failure in failures(register(), before, "n1 read null 4; n2 read null 4") {
+        let title = crate::failure::title::of(&failure, &[]);
+        let is_cas = failure.wrong_operation().is_some_and(|wrong| wrong.f == "cas");
+        assert!(!(is_cas && title.to_lowercase().contains("read")), "{title}");
+        assert_eq!(failure.is_verified, Some(true), "{title}");
+    }
 }

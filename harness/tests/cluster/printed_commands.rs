@@ -1,0 +1,56 @@
+//! Runs the commands that the pages of a site print, in the way that each page describes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::Path;
+
+use crate::binary::TestFolder;
+
+/// The text of some HTML.
+fn text_of(html: &str) -> String {
+    let parts = html.split('<').map(|part| part.split_once('>').map_or(part, |(_, text)| text));
+    let entities = [("&lt;", "<"), ("&gt;", ">"), ("&quot;", "\""), ("&amp;", "&")];
+    entities.into_iter().fold(parts.collect(), |text: String, (from, to)| text.replace(from, to))
+}
+
+/// The commands of a page. Only they have an element around each word.
+fn commands(page: &str) -> Vec<String> {
+    let codes = page.split("<code").skip(1).filter_map(|rest| rest.split("</code>").next());
+    codes.filter(|code| code.contains("><span>")).map(text_of).collect()
+}
+
+/// Every command on the `pages` of the folder `site` must fail again, with the program on the `PATH`.
+pub(crate) fn assert_all_repeat(dir: &TestFolder, pages: &BTreeMap<String, String>) {
+    let program = Path::new(dir.command(&[]).get_program()).to_owned();
+    let folder = program.parent().expect("the program is in a folder").display();
+    let search_path = format!("{folder}:{}", std::env::var("PATH").expect("there is a PATH"));
+    let mut done = BTreeSet::new();
+    for (path, page) in pages {
+        for command in commands(page) {
+            assert!(!command.starts_with('/') && !command.contains(" /"), "{path}: {command}");
+            let file = command.rsplit(' ').next().expect("a command has a word");
+            let scenario = match file {
+                "scenario.toml" => {
+                    let beside = dir.path().join("site").join(path).with_file_name(file);
+                    Some(fs::read_to_string(beside).expect("the page links to it"))
+                }
+                "1.toml" => page
+                    .rsplit_once("<pre>")
+                    .and_then(|it| it.1.split("</pre>").next())
+                    .map(text_of),
+                _ => None,
+            };
+            if !done.insert((command.clone(), scenario.clone())) {
+                continue;
+            }
+            if let Some(scenario) = scenario {
+                fs::write(dir.path().join(file), scenario).expect("the folder is ours");
+            }
+            let mut shell = dir.command_of(Path::new("sh"), &["-c", &command]);
+            shell.env("PATH", &search_path);
+            let ended = dir.start_command(shell).wait();
+            assert_eq!(ended.code(), Some(1), "{path}: {command}\n{}", ended.said());
+        }
+    }
+    assert!(done.len() >= 4, "findings, their runs and their tables have commands: {done:#?}");
+}
