@@ -24,7 +24,7 @@ const INNER: [Inner; 5] = [
             &["suites"],
             &["crash_points"],
             &["scheduling"],
-            &["comparison"],
+            &["comparison", "archive"],
             &["render"],
             &["evaluation"],
             &["explain"],

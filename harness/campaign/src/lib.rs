@@ -4,6 +4,7 @@
 //! This crate is internal; programs use the crate `harness`. It does not link the built-in store.
 
 pub mod acceptance;
+pub mod archive;
 pub mod comparison;
 pub mod crash_points;
 mod embedded;

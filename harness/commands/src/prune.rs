@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use campaign::executor::archive::{Pruned, Retention};
+use campaign::archive::{Pruned, Retention};
 use campaign::executor::file_tree::{groups, no_results};
 use campaign::executor::folder::CampaignFolders;
 use campaign::{search, suites};

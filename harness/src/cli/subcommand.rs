@@ -33,7 +33,7 @@ pub(super) enum Subcommand {
     ///
     /// Takes two runs, folders of runs or suite runs, and compares their failover and recovery too.
     Compare(compare::CompareSpec),
-    /// Show all runs in a browser, on this machine only
+    /// Show all results in a browser, on this machine only
     Serve(serve::ServeArgs),
     /// Repeat a run with the same inputs, and print the differences
     Replay(ReplaySpec),

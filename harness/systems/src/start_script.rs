@@ -30,7 +30,7 @@ fn without_secrets(text: &str) -> String {
         let Some(name) = found.get(1) else { return format!("{}{HIDDEN}@", &found[2]) };
         let value = &found[0][name.len()..];
         let quote = value.get(..1).filter(|it| ["'", "\""].contains(it)).unwrap_or_default();
-        match ["true", "false", "yes", "no", "on", "off", "{"]
+        match ["true", "false", "yes", "no", "on", "off", "trust", "{"]
             .contains(&value.trim_end_matches(','))
         {
             true => found[0].to_owned(),

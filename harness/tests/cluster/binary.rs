@@ -93,6 +93,14 @@ impl TestFolder {
         command
     }
 
+    /// Runs a command of a page in a shell. Such a command may expect the binary on the `PATH`.
+    pub(crate) fn shell(&self, command: &str) -> Ended {
+        let folder = self.program.parent().expect("the binary is in a folder").display();
+        let mut shell = self.command_of(Path::new("/bin/sh"), &["-c", command]);
+        shell.env("PATH", format!("{folder}:{}", std::env::var("PATH").expect("there is a PATH")));
+        self.start_command(shell).wait()
+    }
+
     /// Runs the binary to its end.
     pub(crate) fn run(&self, arguments: &[&str]) -> Ended {
         self.start(arguments).wait()

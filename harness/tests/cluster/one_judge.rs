@@ -52,10 +52,8 @@ pub(crate) fn edit(dir: &TestFolder, file: &str, old: &str, new: &str) {
 
 /// Runs a printed command in a shell.
 fn repeat(dir: &TestFolder, command: &str, code: i32) {
-    let command = command.replace("cargo run -p harness --", "\"$0\"");
-    let shell =
-        dir.command_of("/bin/sh".as_ref(), &["-c", &command, env!("CARGO_BIN_EXE_harness")]);
-    dir.start_command(shell).wait().assert_code(code);
+    let command = command.replace("cargo run -p harness --", "harness");
+    dir.shell(&command).assert_code(code);
 }
 
 /// The commands of all sources, after a run for `crash-points` and two shards with this exit code.

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::path::Path;
 
 use crate::binary::TestFolder;
 
@@ -21,9 +20,6 @@ fn commands(page: &str) -> Vec<String> {
 
 /// Every command on the `pages` of the folder `site` must fail again, with the program on the `PATH`.
 pub(crate) fn assert_all_repeat(dir: &TestFolder, pages: &BTreeMap<String, String>) {
-    let program = Path::new(dir.command(&[]).get_program()).to_owned();
-    let folder = program.parent().expect("the program is in a folder").display();
-    let search_path = format!("{folder}:{}", std::env::var("PATH").expect("there is a PATH"));
     let mut done = BTreeSet::new();
     for (path, page) in pages {
         for command in commands(page) {
@@ -46,9 +42,7 @@ pub(crate) fn assert_all_repeat(dir: &TestFolder, pages: &BTreeMap<String, Strin
             if let Some(scenario) = scenario {
                 fs::write(dir.path().join(file), scenario).expect("the folder is ours");
             }
-            let mut shell = dir.command_of(Path::new("sh"), &["-c", &command]);
-            shell.env("PATH", &search_path);
-            let ended = dir.start_command(shell).wait();
+            let ended = dir.shell(&command);
             assert_eq!(ended.code(), Some(1), "{path}: {command}\n{}", ended.said());
         }
     }

@@ -183,11 +183,7 @@ fn every_link_works() {
     }
     for (path, page) in &exported {
         assert!(served.contains_key(path), "`serve` lacks {path}");
-        let has_absolute_path = page.contains(&*dir.path().to_string_lossy());
-        assert!(
-            !has_absolute_path || path.ends_with("/report.html"),
-            "{path} has an absolute path"
-        );
+        assert!(!page.contains(&*dir.path().to_string_lossy()), "{path} has an absolute path");
     }
 
     edit(&dir, "mine.toml", "correct", DEFECT);

@@ -14,7 +14,6 @@ use super::{
 };
 use crate::grouping::Finding;
 use crate::outcome::FailureId;
-use crate::render::page::encode_path;
 
 /// Maximum number of earlier campaigns to compare with. An older failure still keeps its first bad
 /// commit, because each campaign copies that from the previous one.
@@ -122,7 +121,7 @@ impl Campaign {
                         page: campaign
                             .evaluation
                             .page_of(number)
-                            .map(|page| format!("../{}/{page}", encode_path(&campaign.name))),
+                            .map(|page| format!("../{}/{page}", campaign.name)),
                     });
                 }
             }

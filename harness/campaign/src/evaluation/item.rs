@@ -169,11 +169,13 @@ impl Item {
         );
         let more = finding.other_failures.len().saturating_sub(FAILURES_MAX);
         reasons.extend((more > 0).then(|| format!("and {more} more")));
-        reasons.extend(
-            finding
-                .further_plans()
-                .map(|it| format!("also {}: {}", it.primary().summary, it.run.local_command())),
-        );
+        reasons.extend(finding.further_plans().map(|it| {
+            format!(
+                "also {}: {}",
+                it.primary().summary,
+                record::program::portable(it.run.local_command())
+            )
+        }));
         reasons.extend(finding.describe_suspicion());
         // The title, the detail and the command must all come from the same run.
         let quoted = &finding.smallest;

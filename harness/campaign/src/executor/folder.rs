@@ -17,7 +17,6 @@ use runner::usage::BadUsage;
 use serde::{Deserialize, Serialize};
 
 use super::file_tree::{create_folder, entries};
-use crate::render::links::{Link, rewrite_links};
 
 /// The subfolder of a campaign that holds one folder per run.
 pub const RUNS: &str = "runs";
@@ -162,16 +161,6 @@ impl CampaignFolder {
         let warn =
             |reason| output::note(&format!("warning: {} is ignored: {reason}", path.display()));
         read(&self.path).map_err(warn).ok()
-    }
-
-    /// Writes the campaign's `index.html`, without the links of `page` to other campaigns that are gone.
-    pub(crate) fn write_index(&self, page: &str) -> anyhow::Result<()> {
-        let path = own_files::claim(self.path.join(INDEX))?;
-        let page = rewrite_links(page, |target| {
-            let is_gone = target.starts_with("../") && !self.path.join(target).exists();
-            if is_gone { Link::Remove } else { Link::Keep }
-        });
-        Ok(files::write_atomically(&path, page.as_bytes())?)
     }
 
     pub fn name(&self) -> &str {

@@ -15,12 +15,11 @@
 //! | `earlier_runs` | makes the rate probe and the negative controls of a single run |
 //! | `rate_probe`, `seeds` | choose the rate and the seed of a run |
 //! | `run_evidence`, `run_record`, `key_metrics` | summarise a finished run |
-//! | `folder`, `file_tree`, `archive` | create, lock and prune the folders of campaigns |
+//! | `folder`, `file_tree` | create and lock the folders of campaigns |
 //! | `exported` | list the files that may leave the machine |
 //! | `disk_space`, `node_data` | keep a campaign from filling the disk |
 //! | `shards`, `maps` | split a campaign across machines, and merge the parts |
 
-pub mod archive;
 pub mod child_runs;
 pub mod controls;
 pub mod disk_space;

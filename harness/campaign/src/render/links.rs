@@ -1,8 +1,13 @@
 //! Rewrites the links of a finished HTML page, for a copy of the page that has other files beside it.
 
+use std::path::Path;
+
 use percent_encoding::percent_decode_str;
+use report::files;
+use runner::run::records::own_files;
 
 use super::page::encode_path;
+use crate::executor::folder::INDEX;
 
 /// Replaces the `href` of a link whose target is missing.
 const NO_TARGET: &str = r#" title="Not kept here" style="color: inherit""#;
@@ -43,6 +48,15 @@ pub fn rewrite_links(page: &str, decide: impl Fn(&str) -> Link) -> String {
         rewritten += rewrite(part).as_deref().unwrap_or(part);
     }
     rewritten
+}
+
+/// Writes the `index.html` of the campaign in `folder`, without the links of `page` to other campaigns that are gone.
+pub(crate) fn write_index(folder: &Path, page: &str) -> anyhow::Result<()> {
+    let page = rewrite_links(page, |target| {
+        let is_gone = target.starts_with("../") && !folder.join(target).exists();
+        if is_gone { Link::Remove } else { Link::Keep }
+    });
+    Ok(files::write_atomically(&own_files::claim(folder.join(INDEX))?, page.as_bytes())?)
 }
 
 #[cfg(test)]

@@ -152,7 +152,7 @@ impl Item {
         html! { tr class=[(self.is_failing() || is_gone).then(|| verdict_class(tone))] {
             td { span.cell-verdict { (self.state()) } }
             td.what {
-                strong { @match &self.page { Some(page) => a href=(page) { (self.title) }, None => (self.title), } }
+                strong { @match &self.page { Some(page) => a href=(super::page::encode_path(page)) { (self.title) }, None => (self.title), } }
                 @if let Some(detail) = self.short_detail() { div { (detail) } }
                 @if !self.reasons.is_empty() {
                     details { summary { "reasons" } ul.plain { @for reason in &self.reasons { li { (reason) } } } }

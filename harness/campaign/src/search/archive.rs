@@ -7,9 +7,10 @@ use runner::run::records::own_files;
 
 use super::GROUP;
 use super::state::{FILE, State, verdict_words};
+use crate::archive::{CampaignGroup, CampaignSummary, Pruned, Retention};
 use crate::evaluation::COMPARED_MAX;
-use crate::executor::archive::{CampaignGroup, CampaignSummary, Pruned, Retention};
 use crate::executor::folder::{CampaignFolder, CampaignFolders, FolderLock, INDEX};
+use crate::render::links::write_index;
 
 /// A search in its folder.
 pub struct StoredSearch {
@@ -71,7 +72,7 @@ pub fn prune(nights: &CampaignFolders, retention: &Retention) -> anyhow::Result<
         if let Ok(_lock) = FolderLock::take(&night.path)
             && let Ok(page) = std::fs::read_to_string(night.path.join(INDEX))
         {
-            night.write_index(&page)?;
+            write_index(&night.path, &page)?;
         }
     }
     Ok(pruned)

@@ -9,7 +9,8 @@ use runner::run::records::own_files::claim;
 use super::state::{State, verdict_words};
 use super::{page, untried};
 use crate::evaluation::{Evaluation, Note};
-use crate::executor::folder::{CampaignFolder, JUNIT};
+use crate::executor::folder::JUNIT;
+use crate::render::links::write_index;
 
 /// Writes `hunt.json` and `index.html`, so that an interrupted search loses only its last runs.
 pub(super) fn save(state: &State, folder: &Path, has_ended: bool) -> anyhow::Result<Evaluation> {
@@ -23,7 +24,7 @@ pub(super) fn save(state: &State, folder: &Path, has_ended: bool) -> anyhow::Res
         )?;
     }
     let page = page::render(state, &evaluation, has_ended);
-    CampaignFolder { path: folder.to_owned() }.write_index(&page)?;
+    write_index(folder, &page)?;
     Ok(evaluation)
 }
 

@@ -15,6 +15,7 @@ use crate::comparison::case_metrics::CaseMetrics;
 use crate::evaluation::Evaluation;
 use crate::executor::folder::{CampaignFolder, CampaignFolders, INDEX, JUNIT};
 use crate::executor::run_record::RunRecord;
+use crate::render::links::write_index;
 
 pub(super) const RECORD: &str = "record.json";
 
@@ -96,7 +97,7 @@ impl Record {
         night: &CampaignFolder,
         earlier: &[SuiteRunRecord],
     ) -> anyhow::Result<()> {
-        night.write_index(&index::render(self, earlier))?;
+        write_index(&night.path, &index::render(self, earlier))?;
         let earlier = earlier.iter().map(|night| (night.name.as_str(), &night.record));
         let page = index::render_suite_runs(
             &self.suite,

@@ -19,7 +19,7 @@ pub(crate) mod page;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use campaign::executor::archive::CampaignGroup;
+use campaign::archive::CampaignGroup;
 use campaign::executor::file_tree::{groups, is_below};
 use campaign::executor::folder::{CampaignFolders, INDEX};
 use campaign::render::links::{Link, rewrite_links};

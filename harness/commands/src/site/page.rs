@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use campaign::executor::archive::{CampaignGroup, CampaignSummary};
+use campaign::archive::{CampaignGroup, CampaignSummary};
 use campaign::executor::folder::INDEX;
 use campaign::executor::key_metrics::KeyMetrics;
 use campaign::render::page::{encode_path, page_with_script, verdict_symbol};

@@ -7,9 +7,9 @@ use platform::output;
 use report::exit_code::Exit;
 use runner::run::records::own_files::{self, OwnFile};
 
-use super::exported;
-use super::folder::{CampaignFolder, CreationOrder, FolderLock};
 use crate::evaluation::{Evaluation, ItemKind, finding_file};
+use crate::executor::exported;
+use crate::executor::folder::{CampaignFolder, CreationOrder, FolderLock};
 
 /// The results that are kept.
 #[derive(Debug, Args)]
