@@ -40,7 +40,7 @@ fn changes_its_mind() {
     fs::write(dir.path().join("s.toml"), scenario).expect("the folder is ours");
     expect(&dir, 1, &format!("{RUN} --scenario=s.toml --out=red"), "n2 logged 2 for 1 at 2.5");
     let report = fs::read_to_string(dir.path().join("red/latest/report.html")).expect("a report");
-    assert!(report.contains("n1 logged: applied 1 1") && report.contains("log of n2"));
+    assert!(report.contains("n1 logged “applied 1 1”") && report.contains("log of n2"));
 
     let shrunk = expect(&dir, 0, "shrink red/latest --budget=20s", "kill").stdout;
     assert!(!shrunk.contains("pause n3"), "{shrunk}");

@@ -29,7 +29,7 @@ pub struct FailureTimes {
 
 impl FailureTimes {
     fn all(self) -> impl Iterator<Item = (u64, &'static str)> {
-        let missed = self.first_missed.map(|time| (time, " (first read that lacks the write)"));
+        let missed = self.first_missed.map(|time| (time, " (a write stays missing from then on)"));
         missed.into_iter().chain(self.shown.map(|time| (time, "")))
     }
 

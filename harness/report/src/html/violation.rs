@@ -43,7 +43,7 @@ pub fn verification(is_verified: Option<bool>) -> &'static str {
             "The verifier has refuted this counterexample. That is a bug in Breakwater; please report it."
         }
         None => {
-            "The verifier has no rule that proves this counterexample, so it rests on the checker alone."
+            "The verifier can neither confirm nor refute this counterexample, so it rests on the checker alone."
         }
     }
 }

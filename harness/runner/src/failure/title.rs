@@ -40,7 +40,7 @@ const ANOMALIES: &[(&str, &str)] = &[
     ("monotonic-writes", "Writes of one client took effect out of order"),
     ("writes-follow-reads", "Write took effect before a value that its client had read"),
     ("counter-too-low", "Counter lost an acknowledged increment"),
-    ("counter-too-high", "Counter has an increment that nobody made"),
+    ("counter-too-high", "Counter is higher than its increments allow"),
     ("wrong-total", "Bank accounts do not add up"),
     ("nil-balance", "Bank account without a balance"),
     ("unexpected-key", "Bank account that nobody opened"),

@@ -118,7 +118,7 @@ impl<'a> Case<'a> {
         html! {
             details open[is_open] {
                 summary {
-                    (self.name) " " span.muted { (self.metrics.inputs.text("world")) }
+                    (self.name) " " span.muted { (self.metrics.inputs.text("world").replace("sealed", "simulated")) }
                     @if self.failed[0] { " " span.invalid.cell-verdict { "□ failed" } }
                     @if self.has_regression() { " " span.invalid.cell-verdict { "✕ regression" } }
                 }
