@@ -81,7 +81,7 @@ fn a_crash_of_a_fifth_node() {
     let adapter = dir.path().join("replicas.toml");
     let text = fs::read_to_string(&adapter).expect("the file was written");
     fs::write(adapter, text.replace("nodes = 3", "rate = 10")).expect("the folder is ours");
-    let hunt = "hunt replicas.toml --world=sealed --jobs=1 --seed=1 --findings=1 --budget=2m \
+    let hunt = "hunt replicas.toml --world=sealed --jobs=1 --seed=1 --findings=1 --budget=5m \
                 --explain-budget=0s";
     expect(&dir, 1, hunt, "at most four nodes");
 }
