@@ -337,6 +337,13 @@ fn a_slow_failover_is_no_finding() {
     let hung =
         project.expect(1, &format!("{HUNT} --budget 5s --grace 2m --explain-budget 0s"), &[]);
     assert_has(&hung.stdout, &["No recovery"]);
+    let page = hung.stdout.lines().find_map(|line| line.trim().strip_prefix("page "));
+    let page = project.0.path().join(page.expect("the summary names the page"));
+    let text = fs::read_to_string(&page).expect("the finding has a page");
+    let (before, after) = text.split_once("#logs-at-").expect("the page links to the logs");
+    let report = page.with_file_name(before.rsplit('"').next().expect("it is an attribute"));
+    let anchor = format!("id=\"logs-at-{}\"", after.split('"').next().expect("it ends"));
+    assert_has(&fs::read_to_string(report).expect("the link works"), &[&anchor]);
 }
 
 fn a_setting_that_never_starts_fails() {

@@ -25,12 +25,15 @@ pub struct FailureTimes {
     pub shown: Option<u64>,
     /// The time from which a lost write stayed missing. The final reads that prove the loss come much later.
     pub first_missed: Option<u64>,
+    /// For a failed recovery, which has no moment of its own: the heal of the last fault, or else its start.
+    pub last_fault: Option<u64>,
 }
 
 impl FailureTimes {
     fn all(self) -> impl Iterator<Item = (u64, &'static str)> {
         let missed = self.first_missed.map(|time| (time, " (a write stays missing from then on)"));
-        missed.into_iter().chain(self.shown.map(|time| (time, "")))
+        let last_fault = self.last_fault.map(|time| (time, " (the run's last fault)"));
+        [missed, self.shown.map(|time| (time, "")), last_fault].into_iter().flatten()
     }
 
     /// Links to those rows in the report at the address `report`, which is empty on that page itself.

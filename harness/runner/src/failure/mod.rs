@@ -18,7 +18,7 @@ mod trigger;
 
 use std::ops::Range;
 
-use record::NodeId;
+use record::{FaultRecord, NodeId};
 use report::html::FailureTimes;
 use serde::{Deserialize, Serialize};
 use systems::ClientFailure;
@@ -185,13 +185,15 @@ impl Failure {
         if self.all_nodes.is_empty() { Vec::from_iter(self.node) } else { self.all_nodes.clone() }
     }
 
-    /// The moments at which to read the nodes' logs.
-    pub fn times(&self) -> FailureTimes {
+    /// The moments at which to read the nodes' logs, in a run with these `faults`.
+    pub fn times(&self, faults: &[FaultRecord]) -> FailureTimes {
+        let last_fault = faults.iter().filter_map(|it| it.healed_time.or(it.installed_time)).max();
         let shown = self.span.as_ref().map(|span| span.end);
         let is_missing = self.signature.is_loss() || self.signature.has_anomaly(&[REPLICA_BEHIND]);
         FailureTimes {
             shown,
             first_missed: self.first_sign.filter(|it| is_missing && Some(*it) != shown),
+            last_fault: last_fault.filter(|_| shown.is_none() && self.signature.check == RECOVERY),
         }
     }
 

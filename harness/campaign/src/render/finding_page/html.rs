@@ -48,7 +48,7 @@ fn first_screen(report: &BugReport<'_>) -> Markup {
                 (drawing)
             }
             @if let Some(folder) = &report.finding.smallest.run.folder {
-                p { (run.failure.times().links(&format!(".{}", report_link(folder)))) }
+                p { (run.failure.times(&run.recorded.faults).links(&format!(".{}", report_link(folder)))) }
             }
             div.clues {
                 div { (faults(report, run)) }

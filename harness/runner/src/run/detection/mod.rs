@@ -97,7 +97,7 @@ pub fn shown(run: &Path) -> Vec<ShownFailure> {
     let faults = recorded_run::faults(run).unwrap_or_default();
     let show = |failure: Failure| ShownFailure {
         title: one_line(&title::of(&failure, &faults)),
-        times: failure.times(),
+        times: failure.times(&faults),
         is_consequence: !failure.caused_by.is_empty(),
         is_verified: failure.is_verified,
         example: (!failure.operations().is_empty()).then_some(failure.check),
