@@ -217,7 +217,10 @@ mod tests {
     #[test]
     fn twice_the_latency_is_seen_and_the_same_is_not() {
         let worse = text::render(&compare_groups(&steady(10), &steady(20)));
-        assert!(worse.starts_with("A  steady: 1 run (1 valid), 240 operations\n"), "{worse}");
+        assert!(
+            worse.starts_with("A  steady: 1 run (1 valid), 240 measured operations\n"),
+            "{worse}"
+        );
         let p50 = worse.lines().find(|line| line.starts_with(P50)).unwrap();
         assert!(p50.contains("x 2.00") && p50.contains("▼ B is worse"), "{worse}");
         assert_eq!(found(&compare_groups(&steady(20), &steady(10)), P50), Difference::Better);

@@ -8,6 +8,10 @@ use super::text::{change_words, conclusion, side_words};
 
 const OWN_STYLE: &str = include_str!("page.css");
 
+/// The reason why a compared latency differs from the latency at the top of a report.
+pub(crate) const LATENCY_DEFINITION: &str = "Each latency here is of all scheduled operations, and one that \
+    failed counts as slower than any other. The overview of a report has the latency of successful operations only.";
+
 /// Renders the page.
 pub fn render(comparison: &Comparison) -> String {
     let [better, worse] = [Difference::Better, Difference::Worse]
@@ -42,6 +46,10 @@ pub fn render(comparison: &Comparison) -> String {
                 h2 { "Measurements" }
                 div.scroll tabindex="0" role="region" aria-label="measures" { (table(comparison)) }
                 p.note { (comparison.method) }
+                p.note {
+                    "Measured operations are those of the workload, without the probes and final reads after it. "
+                    (LATENCY_DEFINITION)
+                }
             }
         }
         footer { "Breakwater" }

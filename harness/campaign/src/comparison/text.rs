@@ -62,7 +62,7 @@ pub(super) fn side_words(side: &RunGroup) -> String {
         side.name,
         format_count(side.runs.len() as u64, "run"),
         Vec::from_iter(verdicts).join(", "),
-        format_count(side.operations, "operation")
+        format_count(side.operations, "measured operation")
     )
 }
 

@@ -13,6 +13,7 @@ use systems::seed::stream_seed;
 use self::charts::Point;
 use super::record::Record;
 use crate::comparison::case_metrics::CaseMetrics;
+use crate::comparison::page::LATENCY_DEFINITION;
 use crate::comparison::series::Kind;
 use crate::render::page::page;
 
@@ -57,10 +58,7 @@ pub(super) fn render<'a>(suite: &str, nights: impl Iterator<Item = Named<'a>>) -
                 "A dot is the median of the samples of one suite run, its bar covers their middle \
                  half, and ✕ marks a regression. A red square marks a suite run in which the case failed."
             }
-            p.note {
-                "Each latency here is of all scheduled operations, and one that failed counts as slower \
-                 than any other. The p99 in reports and tables is of successful operations only."
-            }
+            p.note { (LATENCY_DEFINITION) }
         }
         section.trends {
             @if cases.is_empty() { p { "No suite run has metrics yet. Earlier releases did not keep them." } }
