@@ -112,6 +112,13 @@ pub struct Check {
 }
 
 impl Check {
+    /// The operations of the first anomaly, or else of the first counterexample.
+    pub fn example_operations(&self) -> &[CounterexampleOperation] {
+        let of_anomaly = self.anomalies.first().map(|anomaly| &anomaly.operations[..]);
+        let of_example = self.counterexamples.first().map(|example| &example.operations[..]);
+        of_anomaly.or(of_example).unwrap_or_default()
+    }
+
     /// A check with only a name, a verdict and a summary.
     pub fn new(name: &str, verdict: Verdict, summary: String) -> Check {
         Check {

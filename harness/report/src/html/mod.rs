@@ -54,7 +54,7 @@ mod violation;
 
 use maud::Markup;
 use record::FaultRecord;
-use workloads::checker::Check;
+use workloads::checker::{Check, CounterexampleOperation};
 use workloads::history::Event;
 
 use crate::node_log::LogLine;
@@ -96,6 +96,13 @@ pub struct ShownFailure {
     pub is_verified: Option<bool>,
     /// The check with the counterexample, if the failure has one.
     pub example: Option<Check>,
+}
+
+impl ShownFailure {
+    /// The operations of the counterexample.
+    pub fn operations(&self) -> &[CounterexampleOperation] {
+        self.example.as_ref().map_or(&[], Check::example_operations)
+    }
 }
 
 /// Input of the page.

@@ -186,7 +186,7 @@ fn hero(input: &ReportInput<'_>, metrics: &Metrics, is_explained: bool) -> Marku
                 span.badge { "exit code " (results.exit_code) }
                 @if let Some(bug) = &run.bug { span.badge { "planted bug: " (bug) } }
                 @if facts.interrupted { span.badge { "stopped early" } }
-                @if facts.proved.is_some() { span.badge { "ended by --fail-fast" } }
+                @if facts.proved.is_some() { span.badge { "ended at its first violation" } }
             }
             @if !input.failures.is_empty() { ul.plain.failures {
                 @for failure in input.failures.iter().filter(|it| !it.is_consequence).take(FAILURES_MAX) {

@@ -238,9 +238,7 @@ impl Failure {
 
     /// The operations of the counterexample. Empty for a failure that has none, such as a crash.
     pub fn operations(&self) -> &[CounterexampleOperation] {
-        let of_anomaly = self.check.anomalies.first().map(|anomaly| &anomaly.operations[..]);
-        let of_example = self.check.counterexamples.first().map(|example| &example.operations[..]);
-        of_anomaly.or(of_example).unwrap_or_default()
+        self.check.example_operations()
     }
 
     /// The time at which the counterexample was complete. `None` unless the failure violates

@@ -122,7 +122,7 @@ pub(crate) struct Visibility<'a> {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct BehindRead<'a> {
     pub read: TimedOperation<'a>,
-    /// The earliest write that `read` has missed, if the `lack` is a [`Lack::Write`]. Otherwise the last write
+    /// The earliest write that `read` has missed, or for a sum the last write
     /// before `read`, which `read` may well include.
     pub write: TimedOperation<'a>,
     pub lack: Lack,
@@ -135,7 +135,10 @@ pub(crate) struct BehindRead<'a> {
 /// What a read is known to lack. A sum does not tell which of its writes are missing.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Lack {
+    /// An element or a message.
     Write,
+    /// The value of a register. Later writes may have replaced that value, and the read lacks those too.
+    Value,
     /// The counter was at least at this value when the read began.
     Additions(i64),
     Transfers,

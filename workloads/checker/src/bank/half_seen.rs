@@ -69,8 +69,8 @@ pub(super) fn half_seen(
             if let Some(anchor) = anchor {
                 involved.push(anchor.position);
                 words.push(
-                    "Compared with C, an earlier read that was right, every other transfer is seen \
-                    whole or not at all."
+                    "Then A saw every other transfer since C, an earlier read that was right, whole \
+                    or not at all."
                         .to_owned(),
                 );
             }
@@ -86,10 +86,7 @@ pub(super) fn half_seen(
     match guess {
         Some((transfer, half)) => {
             involved.push(transfer.position);
-            words.push(format!(
-                "One transfer that would explain it: {}",
-                story(bank, &transfer, half)
-            ));
+            words.push(story(bank, &transfer, half));
         }
         None if excess < 0 => {
             let nearby = optional.len() as u64;
@@ -112,16 +109,15 @@ pub(super) fn half_seen(
 
 fn story(bank: &Bank, transfer: &Transfer, half: Half) -> String {
     let (from, to) = (bank.name(transfer.from), bank.name(transfer.to));
-    match half {
-        Half::Debit => format!(
-            "B moved {} from {from} to {to}. A saw it leave {from}, but not arrive in {to}: half of B.",
-            transfer.amount
-        ),
-        Half::Credit => format!(
-            "B moved {} from {from} to {to}. A saw it arrive in {to}, but not leave {from}: half of B.",
-            transfer.amount
-        ),
-    }
+    let seen = match half {
+        Half::Debit => format!("leave {from}, but not arrive in {to}"),
+        Half::Credit => format!("arrive in {to}, but not leave {from}"),
+    };
+    format!(
+        "B moved {} from {from} to {to}. Half of another transfer, or a lost update, could explain the \
+         total too, but one possible cause is that A saw B {seen}.",
+        transfer.amount
+    )
 }
 
 /// The transfers between the anchor and the read: those that certainly happened, and those that may

@@ -65,8 +65,8 @@ fn a_half_seen_transfer_is_named() {
           B: transfer {"amount":3,"from":0,"to":1}
           C: read -> {"0":10,"1":10,"2":10}
           A shows 27 in total. It must be 30: transfers conserve it.
-          B moved 3 from account 0 to account 1. A saw it leave account 0, but not arrive in account 1: half of B.
-          Compared with C, an earlier read that was right, every other transfer is seen whole or not at all.
+          B moved 3 from account 0 to account 1. Half of another transfer, or a lost update, could explain the total too, but one possible cause is that A saw B leave account 0, but not arrive in account 1.
+          Then A saw every other transfer since C, an earlier read that was right, whole or not at all.
     "#]]
     .assert_eq(&words);
 }

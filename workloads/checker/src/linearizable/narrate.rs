@@ -180,7 +180,8 @@ impl<M: Model> Narrator<'_, M> {
             self.name(done),
             match forth {
                 Before::Initial => "the value from the start".to_owned(),
-                Before::Time { .. } | Before::Replaced { .. } => format!("the value before {new}"),
+                Before::Time { .. } | Before::Replaced { .. } =>
+                    format!("the value before {}", self.as_state(newer)),
             },
         ));
         let seen_again = match forth {
@@ -272,9 +273,17 @@ impl<M: Model> Narrator<'_, M> {
         steps
     }
 
+    /// A value in a phrase such as `24 came before 25`, where "nothing" would read as no value at all.
+    fn as_state(&self, value: u32) -> String {
+        match self.value(value) {
+            text if text == "nothing" => format!("the empty {}", self.model.noun()),
+            text => text,
+        }
+    }
+
     /// The reason why `earlier` precedes `later`.
     fn because(&self, earlier: u32, later: u32, why: Before) -> Vec<String> {
-        let (old, new) = (self.value(earlier), self.value(later));
+        let (old, new) = (self.value(earlier), self.as_state(later));
         match why {
             Before::Initial => {
                 let noun = self.model.noun();
@@ -360,6 +369,9 @@ impl<M: Model> Narrator<'_, M> {
         let (observed, written) = (self.model.observes(op), self.model.writes(op));
         let done = self.done(at);
         match (observed, written, done.clone()) {
+            (None, Some(new), Some(done)) if self.value(new) == "nothing" => {
+                format!("{name} emptied the {} and was acknowledged at {done}", self.model.noun())
+            }
             (None, Some(new), Some(done)) => {
                 format!("{name} wrote {} and was acknowledged at {done}", self.value(new))
             }

@@ -18,10 +18,10 @@ use report::files;
 use report::recorded_run::{self, RecordedRun};
 use report::trace::{self, Trace};
 use runner::failure::FaultEffects;
-use runner::run::RunSpec;
 use runner::run::records::own_files::{self, claim};
 use runner::run::spec::observation;
 use runner::run::spec::observation::Observation;
+use runner::run::{RunSpec, detection};
 use runner::scenario::triggered_at;
 use tracer::events::{Observed, PACKETS};
 
@@ -36,10 +36,8 @@ use crate::executor::pool::{ChildRun, Pool, Request};
 /// stopped the command.
 pub fn trace(runs: &ChildRuns, folder: &Path, asked: &[Duration]) -> anyhow::Result<Option<Trace>> {
     let contrast = Trace::read(folder).and_then(|earlier| earlier.contrast);
-    let asked =
-        asked.iter().map(|at| Moment { time: at.as_nanos() as u64, title: "The requested moment" });
-    let no_return =
-        contrast.iter().map(|contrast| Moment { time: contrast.moment, title: NO_RETURN });
+    let asked = asked.iter().map(|at| Moment::new(at.as_nanos() as u64, "The requested moment"));
+    let no_return = contrast.iter().map(|contrast| Moment::new(contrast.moment, NO_RETURN));
     let moments: Vec<Moment> = asked.chain(no_return).collect();
     let trace = replay_and_trace(runs, folder, &moments)?.map(|trace| Trace { contrast, ..trace });
     trace.iter().try_for_each(|trace| publish(folder, trace))?;
@@ -54,7 +52,6 @@ pub(crate) fn replay_and_trace(
     moments: &[Moment],
 ) -> anyhow::Result<Option<Trace>> {
     let run = RecordedRun::read(folder)?;
-    let results = recorded_run::results(folder)?;
     let spec = RunSpec::from_run(folder)?
         .observe(Observation { has_details: true, ..Observation::default() });
     let work = folder.join("trace");
@@ -87,7 +84,7 @@ pub(crate) fn replay_and_trace(
             let (_, observed) = records(replay).ok()?;
             Some(ReplayWithoutLastFault { outcome: outcome.to_string(), observed })
         });
-        Ok(panels::trace(&run, &results, &observed, without.as_ref(), moments))
+        Ok(panels::trace(&run, &detection::shown(folder), &observed, without.as_ref(), moments))
     });
     own_files::delete_recorded_files(&work)?;
     trace.transpose()
@@ -112,6 +109,6 @@ pub(crate) fn publish(folder: &Path, trace: &Trace) -> anyhow::Result<()> {
     files::write_json(&claim(folder.join(trace::FILE))?, trace)?;
     let run = RecordedRun::read(folder)?;
     let results = recorded_run::results(folder)?;
-    files::write_report(folder, &run, &results, &runner::run::detection::shown(folder))?;
+    files::write_report(folder, &run, &results, &detection::shown(folder))?;
     Ok(())
 }

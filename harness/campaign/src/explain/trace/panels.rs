@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use record::{EVENT, FaultRecord, NodeId};
+use report::html::ShownFailure;
 use report::log_text::log_text;
 use report::recorded_run::RecordedRun;
-use report::results::Results;
 use report::trace::{Panel, Row, RowKind, Strike, Trace};
 use report::words::{self, format_time};
 use runner::run::logs::node_logs;
@@ -17,10 +17,16 @@ use workloads::checker::CounterexampleOperation;
 use super::losses::losses;
 
 /// A point in time in the run, with a label that says what happened then.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Moment {
-    pub time: u64,
-    pub title: &'static str,
+    time: u64,
+    title: String,
+}
+
+impl Moment {
+    pub(crate) fn new(time: u64, title: &str) -> Moment {
+        Moment { time, title: title.to_owned() }
+    }
 }
 
 /// The replay of a run without its last triggered fault.
@@ -46,6 +52,8 @@ const MESSAGES: Window = Window { count: 16, distance: 1_000_000_000 };
 const SAME_MOMENT: u64 = 5_000_000;
 /// Number of faults, counted from the last one, that get a panel.
 const FAULT_PANELS: usize = 2;
+/// Number of counterexamples, the most serious first, that get a panel.
+const EXAMPLE_PANELS: usize = 3;
 /// Limits for the file operations of a node that are shown before and after an event-triggered fault.
 const AROUND_TRIGGER: Window = Window { count: 6, distance: 500_000_000 };
 /// Words in the names of the modules of logging libraries.
@@ -139,7 +147,9 @@ fn fault_rows(fault: &FaultRecord, observed: &Observed) -> impl Iterator<Item = 
     began.into_iter().chain(healed)
 }
 
-fn operation_rows(operation: &CounterexampleOperation) -> impl Iterator<Item = Row> {
+/// The rows of an operation in the counterexample of the failure `title`. The rows name that failure, because
+/// the pages of all failures of a run show the same trace.
+fn operation_rows(operation: &CounterexampleOperation, title: &str) -> impl Iterator<Item = Row> {
     let node = operation.node.clone().and_then(|name| NodeId::try_from(name).ok());
     let node = node.map_or(0, |node| node.0);
     let row = |time, from, to, verb| Row {
@@ -147,7 +157,7 @@ fn operation_rows(operation: &CounterexampleOperation) -> impl Iterator<Item = R
         node: from,
         kind: RowKind::Message { to, is_lost: false },
         text: format!(
-            "operation {} of the counterexample {verb}: {}",
+            "operation {} {verb}: {} ({title})",
             operation.label,
             words::shorten(&operation.text, TEXT_MAX)
         ),
@@ -157,11 +167,8 @@ fn operation_rows(operation: &CounterexampleOperation) -> impl Iterator<Item = R
     [row(operation.invoke_time, 0, node, "begins")].into_iter().chain(answer)
 }
 
-/// The moment at which the violation became visible, if the run's files show it.
-fn violation(run: &RecordedRun, results: &Results, observed: &Observed) -> Option<Moment> {
-    if let Some((_, end)) = CounterexampleOperation::span(results.earliest_counterexample()) {
-        return Some(Moment { time: end, title: "The end of the counterexample" });
-    }
+/// The moment at which a node failed, or from which the cluster should have recovered.
+fn failure_of_nodes(run: &RecordedRun, observed: &Observed) -> Option<Moment> {
     let finding = run.facts.node_findings.first().map_or("", String::as_str);
     let is_cause = |event: &&Event| {
         event.kind == Kind::Log && node_logs::finding_quotes_line(finding, &event.name)
@@ -169,8 +176,8 @@ fn violation(run: &RecordedRun, results: &Results, observed: &Observed) -> Optio
     let logged = observed.events.iter().find(is_cause).and_then(|event| event.time.try_into().ok());
     let unrecovered = run.facts.final_heal.filter(|_| run.facts.recovery.is_none());
     logged
-        .map(|time| Moment { time, title: "The failure of a node" })
-        .or(unrecovered.map(|time| Moment { time, title: "The end of the faults" }))
+        .map(|time| Moment::new(time, "The failure of a node"))
+        .or(unrecovered.map(|time| Moment::new(time, "The end of the faults")))
 }
 
 /// The rows that are nearest to a time, in the order of their times.
@@ -255,29 +262,38 @@ fn calls(observed: &Observed) -> Vec<Row> {
 /// The trace of a run.
 pub(super) fn trace(
     run: &RecordedRun,
-    results: &Results,
+    failures: &[ShownFailure],
     observed: &Observed,
     without: Option<&ReplayWithoutLastFault>,
     asked: &[Moment],
 ) -> Trace {
     let events: Vec<_> = observed.events.iter().filter_map(row).collect();
     let messages: Vec<_> = observed.messages.iter().filter_map(message_row).collect();
-    let faults = run.faults.iter().flat_map(|fault| fault_rows(fault, observed));
-    let landmarks: Vec<_> =
-        faults.chain(results.earliest_counterexample().iter().flat_map(operation_rows)).collect();
+    let mut landmarks =
+        Vec::from_iter(run.faults.iter().flat_map(|fault| fault_rows(fault, observed)));
+    let mut violations = Vec::new();
+    let examples = failures.iter().filter(|it| !it.is_consequence && it.example.is_some());
+    for failure in examples.take(EXAMPLE_PANELS) {
+        let ShownFailure { title, times, .. } = failure;
+        landmarks.extend(failure.operations().iter().flat_map(|it| operation_rows(it, title)));
+        let title = format!("The end of the counterexample “{title}”");
+        violations.extend(times.shown.map(|time| Moment { time, title }));
+    }
+    violations.extend(failure_of_nodes(run, observed));
     let triggered = triggered_faults(run, observed, &events, without);
 
-    let violation = violation(run, results, observed);
+    let signs = failures.iter().filter_map(|it| it.times.first_missed);
+    let first_sign = violations.iter().map(|it| it.time).chain(signs).min();
     let mut began: Vec<u64> = match triggered.as_slice() {
         [] => run.faults.iter().filter_map(|fault| fault.installed_time).collect(),
         triggered => triggered.iter().map(|triggered| triggered.fault.time).collect(),
     };
-    began.retain(|time| violation.is_none_or(|violation| *time <= violation.time));
+    began.retain(|time| first_sign.is_none_or(|sign| *time <= sign));
     began.sort_unstable();
     let last_faults =
-        began.into_iter().rev().take(FAULT_PANELS).map(|time| Moment { time, title: "A fault" });
+        began.into_iter().rev().take(FAULT_PANELS).map(|time| Moment::new(time, "A fault"));
     let mut moments: Vec<Moment> = Vec::new();
-    for new in asked.iter().copied().chain(violation).chain(last_faults) {
+    for new in asked.iter().cloned().chain(violations).chain(last_faults) {
         if moments.iter().all(|known| known.time.abs_diff(new.time) > SAME_MOMENT) {
             moments.push(new);
         }
@@ -286,7 +302,7 @@ pub(super) fn trace(
     Trace {
         nodes: run.info.nodes,
         strikes: triggered,
-        losses: losses(run, observed, violation.map(|violation| violation.time)),
+        losses: losses(run, observed, first_sign),
         panels: moments
             .into_iter()
             .map(|moment| panel(moment, &events, &messages, &landmarks, run.info.services_text()))

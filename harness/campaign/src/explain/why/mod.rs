@@ -191,7 +191,7 @@ pub fn why(runs: &ChildRuns, spec: &WhySpec, progress: Verbosity) -> anyhow::Res
     let finding = events::Conclusion { bounds, branches, is_moment: contrast.is_some() };
     let mut text = events::explain(&original, &results, &logs, finding);
     text.extend(contrast.iter().map(contrast_lines));
-    let no_return = bounds.avoidable.map(|time| Moment { time, title: NO_RETURN });
+    let no_return = bounds.avoidable.map(|time| Moment::new(time, NO_RETURN));
     let mut report = None;
     if let Some(gathered) = trace::replay_and_trace(runs, &folder, no_return.as_slice())? {
         trace::publish(&folder, &Trace { contrast, ..gathered })?;

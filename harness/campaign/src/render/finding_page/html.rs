@@ -19,7 +19,7 @@ pub(super) fn render(report: &BugReport<'_>) -> String {
             h1 { (report.finding.title()) }
             p { (report.verdict_sentence()) }
             @if let Some(file) = report.scenario_file.as_deref().filter(|_| !report.has_harness_image()) {
-                p.note { "Repeat it in the folder that has these results, or " a href="#reproduction" { "elsewhere" } ":" }
+                p.note { "Repeat it in the project that made these results, or " a href="#reproduction" { "elsewhere" } ":" }
                 div.command { code { (words_apart(&report.command(Some(file)))) } }
             }
             @for remark in report.remarks() { div.callout { (with_code(&remark)) } }

@@ -480,7 +480,7 @@ impl BugReport<'_> {
             None => "The scenario is not shrunk. ",
         };
         text += if self.finding.smallest.run.is_simulated {
-            "It runs in a deterministic simulation, and repeats exactly with the same programs on the same kind of machine. Elsewhere, `replay` the folder of its run, which keeps these programs, or add --runs 20."
+            "It runs in a deterministic simulation, and repeats exactly with the same programs on the same kind of machine. Elsewhere, add --runs 20, or `replay` the original folder of its run, which keeps these programs; an exported copy has them only with `--include machine-files`."
         } else {
             "Timing varies between runs, so add --runs 20 to reproduce the failure."
         };

@@ -41,7 +41,7 @@ use report::results::Results;
 use report::{combined, files, node_log, terminal};
 use workloads::checker::evidence::{Evidence, Outcome};
 use workloads::checker::isolation::level_allows;
-use workloads::checker::{Check, CheckOptions, Verdict};
+use workloads::checker::{Anomaly, Check, CheckOptions, CounterexampleOperation, Verdict};
 use workloads::history::{self, Event, EventKind};
 
 pub(crate) use self::first_violation::fault_class_starts;
@@ -203,14 +203,21 @@ fn of_check(check: &Check, workload: Option<&str>) -> Vec<Failure> {
             (check.name == LINEARIZABLE).then_some(IMPOSSIBLE_RESULT),
         )];
     }
+    let has_vanished = |anomaly: &Anomaly| {
+        anomaly.kind == "lost-element"
+            && anomaly.operations.iter().any(|it| it.f == "add" && it.outcome == EventKind::Info)
+    };
     let mut seen = BTreeSet::new();
-    examples.retain(|anomaly| seen.insert(&anomaly.kind));
-    let of_example = |anomaly: &workloads::checker::Anomaly| {
+    let kinds = Vec::from_iter(examples.iter().copied().filter(|it| seen.insert(&it.kind)));
+    let of_example = |first: &Anomaly| {
+        // The checker puts its clearest and most serious example first. Of the like ones, the earliest is
+        // shown, so that a title does not name a fault which began after the failure.
+        let shape = |it: &Anomaly| (it.operations.len(), has_vanished(it));
+        let like = examples.iter().filter(|it| it.kind == first.kind && shape(it) == shape(first));
+        let end = |it: &&&Anomaly| CounterexampleOperation::span(&it.operations).map(|it| it.1);
+        let anomaly = like.min_by_key(end).map_or(first, |it| it);
         let alone = Check { anomalies: vec![anomaly.clone()], ..check.clone() };
-        // The checker shows the losses of acknowledged elements first.
-        let has_vanished = anomaly.kind == "lost-element"
-            && anomaly.operations.iter().any(|it| it.f == "add" && it.outcome == EventKind::Info);
-        let kind = if has_vanished { VANISHED_WRITE } else { &anomaly.kind };
+        let kind = if has_vanished(anomaly) { VANISHED_WRITE } else { &anomaly.kind };
         let mut failure = failure(&alone, workload, Some(kind));
         if check.name == ASSERTIONS {
             failure.signature.name = failure.signature.anomaly.take();
@@ -218,7 +225,7 @@ fn of_check(check: &Check, workload: Option<&str>) -> Vec<Failure> {
         }
         failure
     };
-    examples.into_iter().map(of_example).collect()
+    kinds.into_iter().map(of_example).collect()
 }
 
 fn failure(check: &Check, workload: Option<&str>, anomaly: Option<&str>) -> Failure {

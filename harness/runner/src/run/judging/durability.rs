@@ -131,7 +131,12 @@ impl<'a> Durability<'a> {
             let keys = words::format_count(states.len() as u64, "key");
             let summary = format!("{which} an acknowledged write, in {keys}");
             let mut check = Check::new(DURABILITY, Verdict::Invalid, summary);
-            let conclusion = format!("The final reads were repeated, and {which} what is missing.");
+            let missing = match first.lack {
+                Lack::Write => "A",
+                Lack::Value => "A or a later write",
+                Lack::Additions(_) | Lack::Transfers => "all acknowledged writes",
+            };
+            let conclusion = format!("The final reads were repeated, and {which} {missing}.");
             check.anomalies.push(example(anomaly, first, conclusion));
             Some((check, states))
         })
@@ -155,7 +160,7 @@ pub(in crate::run) fn example(
                             whichever transfers of unknown outcome took effect."
                 .to_owned()
         }
-        Lack::Write => {
+        Lack::Write | Lack::Value => {
             "B".clone_into(&mut example.operations[0].label);
             example.operations.splice(..0, shown(write).operations);
             example.wrong = vec![1];
@@ -166,8 +171,9 @@ pub(in crate::run) fn example(
                 true => "A was acknowledged",
                 false => "Another read had returned the value of A",
             };
-            let miss = match read.invocation.f.as_str() {
-                "cas" => "B succeeded on an older value",
+            let miss = match (read.invocation.f.as_str(), lack) {
+                ("cas", _) => "B succeeded on an older value",
+                (_, Lack::Value) => "the result of B shows neither A nor a later write",
                 _ => "the result of B does not show A",
             };
             format!("{effect} before B began, but {miss}.")

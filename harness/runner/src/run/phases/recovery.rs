@@ -353,12 +353,12 @@ async fn probe(
             Outcome::Served => {}
             Outcome::ServedLate => recovery.limit = options.recovery_limit(),
             Outcome::Refused(error) => {
-                let reason = error.as_ref().map(|error| format!(" ({error})")).unwrap_or_default();
+                let reason = error.as_deref().unwrap_or("according to the client's status request");
                 recovery.failures.push(Failure::unrecovered(
                     Some(*node),
                     "status",
                     error.as_deref(),
-                    format!("{node} does not serve{reason}"),
+                    format!("{node} does not serve ({reason})"),
                 ));
             }
         }

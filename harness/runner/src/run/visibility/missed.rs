@@ -84,7 +84,8 @@ impl<'o, 'a> ReadIndex<'o, 'a> {
         match self.kind {
             ObjectKind::Counter => Lack::Additions(self.sum_before(read)),
             ObjectKind::Accounts => Lack::Transfers,
-            _ => Lack::Write,
+            ObjectKind::Register => Lack::Value,
+            ObjectKind::Collection | ObjectKind::Messages => Lack::Write,
         }
     }
 
@@ -108,6 +109,21 @@ impl<'o, 'a> ReadIndex<'o, 'a> {
             || self.sources(read).all(|(source, _)| is_known(source))
     }
 
+    /// Whether a read of a register after `read` returned one of the `missed` writes. Once a client has sent
+    /// the same value again, such as a second delete, a read of that value proves nothing about the first write.
+    fn is_read_later(&self, missed: &[&Access<'a>], read: &Access<'a>) -> bool {
+        let mut unique_until = BTreeMap::from_iter(missed.iter().map(|it| (&it.value, u64::MAX)));
+        let since = missed.first().map_or(0, |it| it.sent());
+        for (write, _) in self.writes.iter().filter(|(_, proof)| *proof >= read.sent()) {
+            let is_recent = write.operation.completion.is_none_or(|it| it.index > since);
+            if let Some(until) = unique_until.get_mut(&write.value).filter(|_| is_recent) {
+                *until = write.sent().min(*until);
+            }
+        }
+        let mut later = self.object.reads.iter().filter(|it| it.sent() > read.sent());
+        later.any(|it| it.acknowledged() < unique_until.get(&it.value).copied())
+    }
+
     pub(super) fn as_behind_read(&self, read: &Access<'a>) -> Option<BehindRead<'a>> {
         let missed = self.missed(read);
         let write = *missed.first()?;
@@ -124,6 +140,7 @@ impl<'o, 'a> ReadIndex<'o, 'a> {
             ObjectKind::Counter | ObjectKind::Accounts => {
                 self.missed(self.object.reads.last()?).is_empty()
             }
+            ObjectKind::Register => self.is_read_later(&missed, read),
             _ => newer.iter().any(|(last, _)| *last > read.sent()),
         };
         // A compare-and-set may take another path than a read. A counter's `write` is only its latest increment.

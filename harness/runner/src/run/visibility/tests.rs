@@ -57,6 +57,17 @@ fn a_register_read_is_behind_only_if_every_write_of_its_value_was_overwritten() 
 }
 
 #[test]
+fn a_value_that_was_written_again_does_not_show_that_the_first_write_arrived() {
+    let behind = |then| {
+        let start = "n1 write 1; n1 delete null; n2 read null 1";
+        behind(Interface::KeyValue, &format!("{start}; {then}"))
+    };
+    assert_eq!(behind("n1 delete null; n2 read null null"), [false]);
+    assert_eq!(behind("n1 delete null ?; n2 read null null"), [false]);
+    assert_eq!(behind("n2 read null null; n1 delete null; n2 read null null"), [true]);
+}
+
+#[test]
 fn each_kind_of_object_shows_late_and_missing_writes() {
     let scan = |entries| format!(r#"n2 scan {{"prefix":"a"}} [{{"entries":[{entries}]}}]"#);
     let (empty, full) = (scan(""), scan(r#"{"key":"ab","value":1}"#));
