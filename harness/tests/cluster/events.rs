@@ -192,6 +192,14 @@ fn search_short_window(seed: u32) -> bool {
     let run = again.only_run();
     again.expect_run(0, &["trace", run.path()]);
     assert_eq!(run.text("report.html").contains("Without this fault the same run is"), is_aimed);
+    let failures = run.json("failures.json");
+    let end = failures[0]["span"]["end"].as_u64().expect("the counterexample ends");
+    let is_answer = |row: &serde_json::Value| {
+        row["time"] == end && row["text"].as_str().is_some_and(|it| it.starts_with("operation "))
+    };
+    let trace = run.json("trace.json");
+    let panels = trace["panels"].as_array().expect("a list").iter();
+    assert!(panels.flat_map(|it| it["rows"].as_array()).flatten().any(is_answer), "{failures:#}");
     let packets = fs::read(Path::new(run.path()).join("trace.pcap")).expect("it has packets");
     // The header of the file, that of a packet, and the first byte of IPv4.
     assert!(packets.len() > 1_000 && packets[24 + 16] == 0x45);

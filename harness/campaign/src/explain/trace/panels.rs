@@ -269,17 +269,21 @@ pub(super) fn trace(
 ) -> Trace {
     let events: Vec<_> = observed.events.iter().filter_map(row).collect();
     let messages: Vec<_> = observed.messages.iter().filter_map(message_row).collect();
-    let mut landmarks =
-        Vec::from_iter(run.faults.iter().flat_map(|fault| fault_rows(fault, observed)));
-    let mut violations = Vec::new();
+    let faults = Vec::from_iter(run.faults.iter().flat_map(|fault| fault_rows(fault, observed)));
     let examples = failures.iter().filter(|it| !it.is_consequence && it.example.is_some());
-    for failure in examples.take(EXAMPLE_PANELS) {
-        let ShownFailure { title, times, .. } = failure;
-        landmarks.extend(failure.operations().iter().flat_map(|it| operation_rows(it, title)));
-        let title = format!("The end of the counterexample “{title}”");
-        violations.extend(times.shown.map(|time| Moment { time, title }));
-    }
-    violations.extend(failure_of_nodes(run, observed));
+    let examples = Vec::from_iter(examples.take(EXAMPLE_PANELS));
+    // A panel has one counterexample: the one that ends at its moment, or else the most serious one.
+    let landmarks = |time| {
+        let own = examples.iter().find(|it| it.times.shown == Some(time)).or(examples.first());
+        let operations = own.into_iter().flat_map(|failure| {
+            failure.operations().iter().flat_map(|it| operation_rows(it, &failure.title))
+        });
+        Vec::from_iter(faults.iter().cloned().chain(operations))
+    };
+    let ends = examples.iter().filter_map(|ShownFailure { title, times, .. }| {
+        Some(Moment::new(times.shown?, &format!("The end of the counterexample “{title}”")))
+    });
+    let violations = Vec::from_iter(ends.chain(failure_of_nodes(run, observed)));
     let triggered = triggered_faults(run, observed, &events, without);
 
     let signs = failures.iter().filter_map(|it| it.times.first_missed);
@@ -305,7 +309,10 @@ pub(super) fn trace(
         losses: losses(run, observed, first_sign),
         panels: moments
             .into_iter()
-            .map(|moment| panel(moment, &events, &messages, &landmarks, run.info.services_text()))
+            .map(|moment| {
+                let landmarks = landmarks(moment.time);
+                panel(moment, &events, &messages, &landmarks, run.info.services_text())
+            })
             .collect(),
         contrast: None,
         calls: calls(observed),
