@@ -12,7 +12,7 @@ use workloads::workload::Interface;
 use super::client::{INTERFACES, Kind, RedisClient};
 use super::existing;
 use super::resp::{Connection, Reply};
-use super::server::{Role, lacks_role, role_in};
+use super::server::{Promotions, Role, lacks_role, role_in};
 use crate::access::Access;
 use crate::protocol::Protocol;
 use crate::{BoxFuture, Client, NodeStatus, Nodes, ReadMode, System, register_error};
@@ -23,7 +23,11 @@ pub(crate) const PROTOCOL: Protocol = Protocol {
     parameters: &[],
     commands: &[],
     build: |options| {
-        Box::new(Compatible { access: Access::of(&options), read_mode: options.read_mode })
+        Box::new(Compatible {
+            access: Access::of(&options),
+            read_mode: options.read_mode,
+            promotions: Promotions::default(),
+        })
     },
 };
 
@@ -33,6 +37,7 @@ const SERVES_TIMEOUT: Duration = Duration::from_secs(1);
 struct Compatible {
     access: Access,
     read_mode: ReadMode,
+    promotions: Promotions,
 }
 
 impl Compatible {
@@ -58,7 +63,9 @@ impl Nodes for Compatible {
     }
 
     fn status(&self, address: SocketAddr, timeout: Duration) -> BoxFuture<'_, Option<NodeStatus>> {
-        Box::pin(async move { Some(self.role(address, timeout).await?.status()) })
+        Box::pin(async move {
+            Some(self.promotions.status(address, &self.role(address, timeout).await?))
+        })
     }
 
     fn is_ready(&self, address: SocketAddr, _nodes: usize) -> BoxFuture<'_, bool> {
@@ -145,7 +152,11 @@ mod tests {
     }
 
     fn system() -> Compatible {
-        Compatible { access: Access::default(), read_mode: ReadMode::Linearizable }
+        Compatible {
+            access: Access::default(),
+            read_mode: ReadMode::Linearizable,
+            promotions: Promotions::default(),
+        }
     }
 
     async fn outcome(address: SocketAddr, f: &'static str) -> EventKind {

@@ -12,7 +12,7 @@ use workloads::workload::Interface;
 use super::client::{INTERFACES, Kind, RedisClient};
 use super::existing;
 use super::resp::{Connection, Reply};
-use super::server::{self, Role};
+use super::server::{self, Promotions, Role};
 use crate::access::Access;
 use crate::protocol::{Protocol, port_after};
 use crate::{BoxFuture, Client, NodeStatus, Nodes, ReadMode, System};
@@ -23,7 +23,11 @@ pub(crate) const PROTOCOL: Protocol = Protocol {
     parameters: &[],
     commands: &[],
     build: |options| {
-        Box::new(RedisSentinel { access: Access::of(&options), read_mode: options.read_mode })
+        Box::new(RedisSentinel {
+            access: Access::of(&options),
+            read_mode: options.read_mode,
+            promotions: Promotions::default(),
+        })
     },
 };
 
@@ -33,6 +37,7 @@ const GROUP: &str = "breakwater";
 struct RedisSentinel {
     access: Access,
     read_mode: ReadMode,
+    promotions: Promotions,
 }
 
 impl Nodes for RedisSentinel {
@@ -44,7 +49,7 @@ impl Nodes for RedisSentinel {
         Box::pin(async move {
             let asked = async {
                 let mut connection = Connection::open(&self.access, address).await.ok()?;
-                Some(server::role(&mut connection).await?.status())
+                Some(self.promotions.status(address, &server::role(&mut connection).await?))
             };
             tokio::time::timeout(patience, asked).await.ok()?
         })

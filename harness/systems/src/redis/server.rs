@@ -1,5 +1,9 @@
 //! The roles of servers.
 
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::{Mutex, PoisonError};
+
 use super::resp::{Connection, Reply};
 use crate::NodeStatus;
 
@@ -20,17 +24,29 @@ pub(super) enum Role {
 }
 
 impl Role {
-    pub(super) fn status(&self) -> NodeStatus {
-        match self {
-            // The offset decides between two nodes that believe they lead.
-            Role::Primary { offset, .. } => NodeStatus::leading(true, *offset),
-            Role::Replica { .. } => NodeStatus::leading(false, 0),
-        }
-    }
-
     /// A replica accepts no writes; it serves while its link to the primary is up.
     pub(super) fn is_serving(&self) -> bool {
         !matches!(self, Role::Replica { is_connected: false })
+    }
+}
+
+/// The replication offset at which each primary was first seen. It stands in for a term, which Redis
+/// lacks: of two primaries, the one that was promoted later has the higher one. The current offsets
+/// would not do, because both keep growing and may overtake each other.
+#[derive(Default)]
+pub(super) struct Promotions(Mutex<BTreeMap<SocketAddr, u64>>);
+
+impl Promotions {
+    pub(super) fn status(&self, server: SocketAddr, role: &Role) -> NodeStatus {
+        let mut offsets = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let Role::Primary { offset, .. } = *role else {
+            offsets.remove(&server);
+            return NodeStatus::leading(false, 0);
+        };
+        let first = offsets.entry(server).or_insert(offset);
+        // A restart may set the offset back.
+        *first = offset.min(*first);
+        NodeStatus::leading(true, *first)
     }
 }
 
@@ -60,4 +76,23 @@ pub(super) fn role_in(reply: &Reply) -> Option<Role> {
         },
         _ => Role::Replica { is_connected: parts.get(3)?.text()? == "connected" },
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_deposed_primary_does_not_overtake_its_successor() {
+        let promotions = Promotions::default();
+        let status =
+            |port, role| promotions.status(SocketAddr::from(([127, 0, 0, 1], port)), &role).term;
+        let primary = |port, offset| status(port, Role::Primary { offset, replicas: 0 });
+        assert_eq!(
+            [primary(1, 10), primary(2, 20), primary(1, 90), primary(2, 30)],
+            [10, 20, 10, 20]
+        );
+        status(1, Role::Replica { is_connected: true });
+        assert_eq!([primary(1, 40), primary(1, 0)], [40, 0]);
+    }
 }
