@@ -80,7 +80,7 @@ fn an_invalid_history_is_explained_and_drawn() {
           3 operations on key x that no order explains:
           1. A wrote 1 and was acknowledged at event 1.
           2. B wrote 2 and was acknowledged at event 3; it began after A was done, so 1 came before 2.
-          3. C began at event 4, after B was done, and still read 1, the value before 2.
+          3. C began at event 4, after B was done, and still read 1, which came before 2.
           4. Nothing wrote 1 again in between, and nobody ever saw 2: the acknowledged write by B was lost, or C's read was stale.
 
             A  write 1    p0 ├───────┤                                         (1) then 1
@@ -99,8 +99,8 @@ fn a_page_says_why_and_shows_it() {
     assert_eq!(dir.run(&arguments).code, 1);
     let page = std::fs::read_to_string(dir.path("page.html")).expect("it was written");
     let at = |text: &str| page.find(text).unwrap_or_else(|| panic!("{text} is missing"));
-    assert!(at("Invalid: stale.jsonl") < at("and still read 1, the value before 2"));
-    assert!(at("and still read 1, the value before 2") < at("<svg class=\"chart lanes wide\""));
+    assert!(at("Invalid: stale.jsonl") < at("and still read 1, which came before 2"));
+    assert!(at("and still read 1, which came before 2") < at("<svg class=\"chart lanes wide\""));
     let two = ["check", "stale.jsonl", "fine.edn", "--model", "register", "--html", "page.html"];
     assert!(dir.run(&two).stderr.contains("hint: check one file at a time"));
 }

@@ -44,6 +44,16 @@ pub(crate) fn assert_all_repeat(dir: &TestFolder, pages: &BTreeMap<String, Strin
             }
             let ended = dir.shell(&command);
             assert_eq!(ended.code(), Some(1), "{path}: {command}\n{}", ended.said());
+            if file == "1.toml" {
+                assert!(page.contains("accept 1.toml --issue LINK"), "{path}");
+                let accept = format!(
+                    "accept 1.toml --issue=7 --budget=0s --accepted=accepted-{}.toml",
+                    done.len()
+                );
+                let ended = dir
+                    .shell(&format!("{} {accept}", command.split(' ').next().expect("a program")));
+                assert_eq!(ended.code(), Some(0), "{path}: {accept}\n{}", ended.said());
+            }
         }
     }
     assert!(done.len() >= 4, "findings, their runs and their tables have commands: {done:#?}");

@@ -20,7 +20,9 @@ use history::plural::format_count;
 use history::{Operation, Outcome, Value};
 use rustc_hash::FxHashMap;
 
-use super::findings::{Findings, Spending, VerdictBasis, format_truncated, measurement, text};
+use super::findings::{
+    Findings, Spending, VerdictBasis, format_truncated, label, measurement, text,
+};
 use super::order::{Moment, by_key, has_times, moments, needs_times};
 use crate::model::UnsuitableOperation;
 use crate::{Budget, Check, CheckOptions, Verdict};
@@ -178,6 +180,11 @@ fn judge(
     Ok(if is_open { needs_times(name, "whether a lease had ended") } else { check })
 }
 
+/// Whether an `acquire` only extends a lease that its client already has.
+fn is_renewal(acquire: &Operation) -> bool {
+    acquire.invoked.get("lease").is_some()
+}
+
 fn action(operation: &Operation) -> Result<Action, UnsuitableOperation> {
     let unsuitable = |expected| UnsuitableOperation {
         index: operation.invoke_index,
@@ -197,7 +204,7 @@ fn action(operation: &Operation) -> Result<Action, UnsuitableOperation> {
             };
             // A renewal is no new grant, and may repeat the holder's token.
             let token = result.as_i64().or_else(|| result.get("token")?.as_i64());
-            let token = token.filter(|_| operation.invoked.get("lease").is_none());
+            let token = token.filter(|_| !is_renewal(operation));
             let is_misspelt = ["lease_ms", "leaseMs"].iter().any(|name| result.get(name).is_some());
             let lease = match result.get("lease-ms").filter(|lease| !lease.is_null()) {
                 None if !is_misspelt => None,
@@ -311,6 +318,16 @@ impl Lock<'_, '_> {
         // The end of a lease says more than a release long after it.
         let release = release.filter(|_| holder.until.is_none() && former.is_none());
         involved.extend(release.into_iter().chain(former.into_iter().flatten()));
+        let grant = members.iter().copied().rfind(|it| {
+            let other = &operations[*it];
+            *it <= holder.acquire
+                && other.process == first.process
+                && is_ok(it, "acquire")
+                && !is_renewal(other)
+        });
+        let grant = grant.filter(|_| is_renewal(first));
+        let granted = grant.map(|_| format!(" that {} had got", label(involved.len())));
+        involved.extend(grant);
         self.findings.add_told("two-holders", self.key, &involved, &[1], text, || {
             let held = first.complete_index.unwrap_or(first.invoke_index);
             let end = match (release, holder.until) {
@@ -323,9 +340,15 @@ impl Lock<'_, '_> {
             let [a, b] = [first, second].map(|it| it.complete_time.unwrap_or(0));
             let later =
                 if b > a { format!(" {} after A,", duration(b - a)) } else { String::new() };
+            let by_a = match is_renewal(first) {
+                true => format!("renewed the lock{}", granted.unwrap_or_default()),
+                false => "got the lock".to_owned(),
+            };
+            let by_b =
+                if is_renewal(second) { "renewed its own lease of it" } else { "got it too" };
             let mut steps = vec![
-                format!("A got the lock (event {held}) {end}."),
-                format!("B got it too,{later} while A surely held it."),
+                format!("A {by_a} (event {held}) {end}."),
+                format!("B {by_b},{later} while A surely held it."),
             ];
             steps.extend(former.map(|_| {
                 "A possible cause: between them, the release D of the former holder C succeeded."
@@ -475,6 +498,16 @@ mod tests {
               B got it too, 2 ms after A, while A surely held it.
         "#]]
         .assert_eq(&explanations(&check));
+    }
+
+    #[test]
+    fn a_renewal_is_shown_with_its_grant() {
+        let text =
+            r#"0 acquire -> {"lease-ms":3} ; 0 acquire {"lease":7} -> {"lease-ms":9} ; 1 acquire"#;
+        let anomaly = check_script(check_exclusion, text).anomalies.remove(0);
+        assert_eq!(Vec::from_iter(anomaly.operations.iter().map(|it| it.invoke_index)), [2, 4, 0]);
+        let first = &anomaly.explanation[0];
+        assert!(first.starts_with("A renewed the lock that C had got"), "{first}");
     }
 
     #[test]

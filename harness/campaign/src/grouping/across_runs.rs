@@ -68,6 +68,12 @@ pub(crate) fn group_into_findings(
         }
     }
     findings.extend(unrelated.into_iter().map(|group| Finding::new(group, &context)));
+    for position in 0..findings.len() {
+        let failure = findings[position].signature();
+        let own = findings[position].runs_with(failure);
+        let all = BTreeMap::from_iter(findings.iter().flat_map(|it| it.runs_with(failure)));
+        findings[position].runs_elsewhere = all.values().sum::<u64>() - own.values().sum::<u64>();
+    }
     // Two findings of one run keep their order, because progress lines have already named their numbers.
     let first = |finding: &Finding| finding.occurrences[0].id();
     findings.sort_by(|one, other| {

@@ -13,7 +13,7 @@ use super::Occurrence;
 use super::across_runs::{FindingContext, OccurrenceGroup};
 use super::profile::Profile;
 use crate::acceptance::Label;
-use crate::outcome::{Explanation, FailureId, RunOutcome, RunPurpose};
+use crate::outcome::{Explanation, FailureId, RunId, RunOutcome, RunPurpose};
 
 /// Maximum number of variants that a page lists. Those with the fewest faults are chosen.
 const VARIANTS_MAX: usize = 8;
@@ -34,6 +34,8 @@ pub struct Finding {
     pub trigger: Option<Trigger>,
     /// The failures of the runs besides the primary failure, as text, each with the folder of one run.
     pub(crate) other_failures: BTreeMap<String, Option<String>>,
+    /// How many runs had the primary failure too, but as a symptom or an instance of another finding.
+    pub(super) runs_elsewhere: u64,
     /// How many repetitions of `example` failed in the same way.
     pub repetitions: Rate,
     /// How many runs with real processes failed in the same way as the simulated runs.
@@ -109,6 +111,7 @@ impl Finding {
             example,
             explanation,
             trigger,
+            runs_elsewhere: 0,
             repetitions,
             in_real_world,
             refused_calls,
@@ -278,12 +281,15 @@ impl Finding {
         })
     }
 
+    /// The runs in which this finding has `failure`, each with the number of runs that it stands for.
+    pub(super) fn runs_with(&self, failure: &Signature) -> BTreeMap<RunId, u64> {
+        let with = self.occurrences.iter().filter(|it| it.signatures().any(|it| it == failure));
+        with.map(|it| (it.run.id, it.run.run_count())).collect()
+    }
+
     /// For example `in 4 runs, and in 3 of 3 repetitions of one of them`.
     pub(crate) fn describe_frequency(&self) -> String {
-        let has_same = |it: &&Occurrence| it.signatures().any(|it| it == self.signature());
-        let same =
-            self.occurrences.iter().filter(has_same).map(|it| (it.run.id, it.run.run_count()));
-        let same: u64 = BTreeMap::from_iter(same).values().sum();
+        let same: u64 = self.runs_with(self.signature()).values().sum();
         let runs = format!("in {}", words::format_count(same, "run"));
         let frequency = match self.repetitions {
             Rate { runs: 0, .. } => runs,
@@ -292,12 +298,16 @@ impl Finding {
                 format!("{runs}, and in {failed} of {all} repetitions{of_one}")
             }
         };
-        match self.run_count() - same {
-            0 => frequency,
-            others => format!(
-                "{frequency} ({} had a similar failure)",
-                words::format_count(others, "other run")
-            ),
+        let remarks = [
+            (self.runs_elsewhere, "run", "of other findings had it too"),
+            (self.run_count() - same, "other run", "had a similar failure"),
+        ];
+        let remarks = remarks.into_iter().filter(|(count, ..)| *count > 0);
+        let remarks =
+            remarks.map(|(count, runs, had)| format!("{} {had}", words::format_count(count, runs)));
+        match Vec::from_iter(remarks).join("; ") {
+            none if none.is_empty() => frequency,
+            remarks => format!("{frequency} ({remarks})"),
         }
     }
 

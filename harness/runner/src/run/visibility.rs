@@ -135,8 +135,8 @@ pub(crate) struct BehindRead<'a> {
 /// What a read is known to lack. A sum does not tell which of its writes are missing.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Lack {
-    /// An element or a message.
-    Write,
+    /// A message, or an element, which is given if it is a number.
+    Write(Option<i64>),
     /// The value of a register. Later writes may have replaced that value, and the read lacks those too.
     Value,
     /// The counter was at least at this value when the read began.
@@ -249,8 +249,8 @@ impl<'a> Visibility<'a> {
         let rival = reads.last().filter(|_| is_split).and_then(|read| source(read));
         let behind = reads.iter().zip(&lacking).filter_map(|(read, lacks)| {
             let rival = rival.filter(|it| it.value != read.value && source(read).is_some());
-            let write = lost.or(lacks.values().next().copied()).or(rival)?.operation;
-            let (read, lack) = (read.operation, index.lack(read));
+            let write = lost.or(lacks.values().next().copied()).or(rival)?;
+            let (lack, read, write) = (index.lack(read, write), read.operation, write.operation);
             Some(BehindRead { read, write, lack, arrives_later: false, shown_by_node_at: None })
         });
         FinalState {

@@ -2,7 +2,6 @@
 
 use history::moments;
 use history::plural::format_count;
-use rustc_hash::FxHashSet;
 
 use super::contradiction::{Before, Contradiction};
 use crate::model::{Entry, Model, OperationLabels};
@@ -19,16 +18,6 @@ pub(crate) fn label(number: usize) -> String {
 
 /// Longest prefix that is described operation by operation.
 const PREFIX_SHOWN: usize = 8;
-
-/// Later observations, after an operation found a value that had been replaced.
-enum Later {
-    /// This value, which had been acknowledged before.
-    Known(u32),
-    /// The same old value this many times, and no newer one.
-    Old(u64),
-    /// None that distinguishes a lost write from a stale read.
-    Nothing,
-}
 
 /// The data of an explanation.
 pub(super) struct Narrator<'a, M: Model> {
@@ -181,7 +170,7 @@ impl<M: Model> Narrator<'_, M> {
             match forth {
                 Before::Initial => "the value from the start".to_owned(),
                 Before::Time { .. } | Before::Replaced { .. } =>
-                    format!("the value before {}", self.as_state(newer)),
+                    format!("which came before {}", self.as_state(newer)),
             },
         ));
         let seen_again = match forth {
@@ -203,26 +192,21 @@ impl<M: Model> Narrator<'_, M> {
         } else if seen_again {
             format!("{again}, so an overwritten value came back.")
         } else {
-            match self.later(older, begun) {
-                Later::Known(value) => format!(
-                    "{again}, so {name}'s read was stale: a later operation found {}, which had \
-                     been written before {name} began.",
-                    self.value(value)
-                ),
-                Later::Old(times) => format!(
+            match self.times_found_again(older, begun) {
+                times @ 1.. => format!(
                     "{again}, and {} found {old} after {name} did: what had been acknowledged was \
                     lost, or all these reads were stale.",
                     format_count(times, "more operation")
                 ),
-                Later::Nothing if by_write && self.is_observed(newer) => format!(
+                0 if by_write && self.is_observed(newer) => format!(
                     "{again}, so {name}'s read was stale: it had to return {new} or a later value."
                 ),
-                Later::Nothing if by_write => format!(
+                0 if by_write => format!(
                     "{again}, and nobody ever saw {new}: the acknowledged write by {} was lost, or \
                     {name}'s read was stale.",
                     self.name(done)
                 ),
-                Later::Nothing => format!(
+                0 => format!(
                     "{again}, so time ran backwards between {} and {name}: {name}'s read was stale.",
                     self.name(done)
                 ),
@@ -236,29 +220,12 @@ impl<M: Model> Narrator<'_, M> {
         self.entries.iter().any(|entry| !entry.is_crashed() && observes(entry))
     }
 
-    /// Whether only `stale`, which found `old` although that had been replaced, was behind, or
-    /// whether later operations found the old value too.
-    fn later(&self, old: u32, stale: usize) -> Later {
-        let stale = &self.subset[stale];
-        let known: FxHashSet<u32> = self
-            .entries
-            .iter()
-            .filter(|entry| entry.completed < stale.invoked)
-            .filter_map(|entry| self.model.writes(&entry.op))
-            .filter(|&value| value != old)
-            .collect();
-        let mut again = 0;
-        let next = self.entries.iter().filter(|entry| entry.invoked > stale.completed);
-        for entry in next.filter(|entry| !entry.is_crashed()) {
-            match self.model.observes(&entry.op) {
-                Some(value) if value == old => again += 1,
-                Some(value) if known.contains(&value) => return Later::Known(value),
-                // Later writes say nothing about earlier values.
-                Some(_) => break,
-                None => {}
-            }
-        }
-        if again > 0 { Later::Old(again) } else { Later::Nothing }
+    /// How many operations in a row found the value `old` after `stale` did.
+    fn times_found_again(&self, old: u32, stale: usize) -> u64 {
+        let since = self.subset[stale].completed;
+        let later = self.entries.iter().filter(|it| it.invoked > since && !it.is_crashed());
+        let found = later.filter_map(|entry| self.model.observes(&entry.op));
+        found.take_while(|value| *value == old).count() as u64
     }
 
     /// The plain contradiction, if the operations do not line up in time.

@@ -194,6 +194,15 @@ fn another_failure_in_an_experiment_counts_once_the_first_failure_is_accepted() 
 }
 
 #[test]
+fn a_finding_counts_the_runs_of_other_findings_that_had_its_failure() {
+    let campaign = with_triggers(&[(&["kill"], &[LOST]), (&["partition"], &[LOST])], 2);
+    assert_eq!(
+        Vec::from_iter(finished(&campaign).findings.iter().map(|it| it.describe_frequency())),
+        ["in 1 run (1 run of other findings had it too)"; 2]
+    );
+}
+
+#[test]
 fn a_repetition_that_stops_early_counts_only_if_it_fails() {
     let mut campaign = campaign([run(&[LOST])]);
     let of = campaign.journal.runs[0].id;

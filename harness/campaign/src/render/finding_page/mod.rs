@@ -275,10 +275,9 @@ impl ShownRun {
         lines.collect()
     }
 
-    /// The scenario as the page prints it: without local paths, and without the table for `accept`.
+    /// The scenario as the page prints it, without local paths.
     fn scenario_text(&self) -> String {
         let mut scenario = Scenario::clone(&self.scenario);
-        scenario.finding = None;
         scenario.options.unset("search-path");
         kept_test::hide_folders(&mut scenario);
         scenario.text()

@@ -41,7 +41,11 @@ pub(super) struct Steps {
 impl Steps {
     /// `guarantee` is the promise that `failure` breaks.
     pub(super) fn new(run: &RecordedRun, failure: &Failure, guarantee: &str) -> Steps {
-        let end = failure.span.as_ref().map_or(u64::MAX, |span| span.end);
+        // If no answer is wrong, a missing write shows only at the end of the run.
+        let is_missing = failure.signature.is_loss() || failure.signature.has_anomaly(&["unseen"]);
+        let span =
+            failure.span.as_ref().filter(|_| !is_missing || failure.wrong_operation().is_some());
+        let end = span.map_or(u64::MAX, |span| span.end);
         let mut operations = pair_events(&run.events);
         operations.retain(|operation| operation.invocation.time <= end);
         let shown = requests_to_show(&operations, failure);
@@ -49,7 +53,7 @@ impl Steps {
         if operations.len() > shown.len() {
             let others =
                 words::format_count((operations.len() - shown.len()) as u64, "other request");
-            let when = if failure.span.is_some() { "Until then" } else { "During the run" };
+            let when = if span.is_some() { "Until then" } else { "During the run" };
             notes.push(format!("{when}, the clients also sent {others}, which may matter too."));
         }
         let mut faults = Vec::from_iter(
@@ -60,6 +64,11 @@ impl Steps {
         if earlier > 0 {
             let earlier = words::format_count(earlier, "earlier fault");
             notes.push(format!("The list leaves out {earlier}; the scenario below has all."));
+        }
+        let later = run.faults.iter().filter(|it| it.installed_time > Some(end)).count() as u64;
+        if later > 0 {
+            let later = words::format_count(later, "fault");
+            notes.push(format!("The run also had {later} after these steps."));
         }
         let kinds = BTreeSet::from_iter(faults.iter().map(|fault| fault.kind.as_str()));
         for kind in kinds.into_iter().flat_map(fault_kind) {

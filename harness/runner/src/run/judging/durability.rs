@@ -131,22 +131,30 @@ impl<'a> Durability<'a> {
             let keys = words::format_count(states.len() as u64, "key");
             let summary = format!("{which} an acknowledged write, in {keys}");
             let mut check = Check::new(DURABILITY, Verdict::Invalid, summary);
-            let missing = match first.lack {
-                Lack::Write => "A",
-                Lack::Value => "A or a later write",
-                Lack::Additions(_) | Lack::Transfers => "all acknowledged writes",
-            };
-            let conclusion = format!("The final reads were repeated, and {which} {missing}.");
+            let conclusion =
+                format!("The final reads were repeated, and {which} {}.", missing_part(first));
             check.anomalies.push(example(anomaly, first, conclusion));
             Some((check, states))
         })
     }
 }
 
+/// What a read lacks of the write A. A read may well show the other parts of a transaction.
+fn missing_part(BehindRead { write, lack, .. }: &BehindRead<'_>) -> String {
+    match (lack, write.invocation.f == "txn") {
+        (Lack::Write(Some(element)), true) => format!("A's element {element}"),
+        (Lack::Write(None), true) => "all of A".to_owned(),
+        (Lack::Write(_), false) => "A".to_owned(),
+        (Lack::Value, true) => "A or a later write in one of A's keys".to_owned(),
+        (Lack::Value, false) => "A or a later write".to_owned(),
+        (Lack::Additions(_) | Lack::Transfers, _) => "all acknowledged writes".to_owned(),
+    }
+}
+
 /// A read with the write that it has missed, or alone if its result does not tell which write that is.
 pub(in crate::run) fn example(
     anomaly: &str,
-    BehindRead { read, write, lack, .. }: &BehindRead<'_>,
+    behind @ BehindRead { read, write, lack, .. }: &BehindRead<'_>,
     conclusion: String,
 ) -> Anomaly {
     let shown = |it: &TimedOperation<'_>| one_operation(anomaly, it, it.text(), String::new());
@@ -160,7 +168,7 @@ pub(in crate::run) fn example(
                             whichever transfers of unknown outcome took effect."
                 .to_owned()
         }
-        Lack::Write | Lack::Value => {
+        Lack::Write(_) | Lack::Value => {
             "B".clone_into(&mut example.operations[0].label);
             example.operations.splice(..0, shown(write).operations);
             example.wrong = vec![1];
@@ -171,10 +179,9 @@ pub(in crate::run) fn example(
                 true => "A was acknowledged",
                 false => "Another read had returned the value of A",
             };
-            let miss = match (read.invocation.f.as_str(), lack) {
-                ("cas", _) => "B succeeded on an older value",
-                (_, Lack::Value) => "the result of B shows neither A nor a later write",
-                _ => "the result of B does not show A",
+            let miss = match read.invocation.f.as_str() {
+                "cas" => "B succeeded on an older value".to_owned(),
+                _ => format!("the result of B does not show {}", missing_part(behind)),
             };
             format!("{effect} before B began, but {miss}.")
         }

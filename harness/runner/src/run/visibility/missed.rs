@@ -80,12 +80,13 @@ impl<'o, 'a> ReadIndex<'o, 'a> {
         before.filter_map(|(write, _)| write.value.as_i64()).sum()
     }
 
-    pub(super) fn lack(&self, read: &Access<'a>) -> Lack {
+    pub(super) fn lack(&self, read: &Access<'a>, write: &Access<'a>) -> Lack {
         match self.kind {
             ObjectKind::Counter => Lack::Additions(self.sum_before(read)),
             ObjectKind::Accounts => Lack::Transfers,
             ObjectKind::Register => Lack::Value,
-            ObjectKind::Collection | ObjectKind::Messages => Lack::Write,
+            ObjectKind::Collection => Lack::Write(write.value.as_i64()),
+            ObjectKind::Messages => Lack::Write(None),
         }
     }
 
@@ -149,7 +150,7 @@ impl<'o, 'a> ReadIndex<'o, 'a> {
             .filter(|it| is_counter || it.index > write.sent())
             .map(|it| it.time)
             .min();
-        let (lack, read, write) = (self.lack(read), read.operation, write.operation);
+        let (lack, read, write) = (self.lack(read, write), read.operation, write.operation);
         Some(BehindRead { read, write, lack, arrives_later, shown_by_node_at })
     }
 }

@@ -167,3 +167,14 @@ fn a_cluster_that_has_not_converged_proves_no_loss() {
     assert_eq!(judged(&part, lost, &RunFacts { recovery: None, ..recovered_after(1) }), "Unknown");
     assert_eq!(judged(&part, "n1 write 1; n1 read null 1", &RunFacts::default()), "Unknown");
 }
+
+#[test]
+fn the_lost_part_of_a_transaction_is_named() {
+    let events = history(
+        r#"n1 txn [["append",1,2],["append",1,3]]; n1 txn [["r",1,null]] [["r",1,[3]]]; n1 txn [["r",1,null]] [["r",1,[3]]]"#,
+    );
+    let visibility = Visibility::of(&part("append", ReadMode::Linearizable), &events).unwrap();
+    let check = Durability::of(&visibility, &events, &[], &recovered_after(1)).check();
+    let steps = &check.anomalies[0].explanation;
+    assert!(steps.iter().all(|it| it.ends_with(" A's element 2.")), "{steps:?}");
+}
