@@ -323,10 +323,14 @@ impl<M: Model> Narrator<'_, M> {
         steps.extend(stuck.iter().map(|stuck| {
             format!("{} cannot come next: {}.", self.name(stuck.operation), stuck.why)
         }));
-        steps.push(
+        let mut conclusion =
             "Every other order gets stuck as early or earlier, so no order explains them."
-                .to_owned(),
-        );
+                .to_owned();
+        if self.entries.len() > count {
+            conclusion += " These states follow from the shown operations alone; the other operations \
+                           do not resolve the contradiction.";
+        }
+        steps.push(conclusion);
         steps
     }
 
