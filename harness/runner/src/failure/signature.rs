@@ -150,6 +150,11 @@ impl Signature {
         self.has_anomaly(&LOSSES) || self.has_anomaly(&[COUNTER_TOO_LOW])
     }
 
+    /// Whether this failure is a loss, or an acknowledged message that no consumer received.
+    pub fn is_missing_write(&self) -> bool {
+        self.is_loss() || self.has_anomaly(&["unseen"])
+    }
+
     /// Whether this failure is a failed recovery that is explained by nodes having exited.
     pub fn follows_exit(&self) -> bool {
         self.check == RECOVERY && self.ended.as_deref().is_some_and(|ended| ended != ANY)

@@ -42,7 +42,7 @@ impl Steps {
     /// `guarantee` is the promise that `failure` breaks.
     pub(super) fn new(run: &RecordedRun, failure: &Failure, guarantee: &str) -> Steps {
         // If no answer is wrong, a missing write shows only at the end of the run.
-        let is_missing = failure.signature.is_loss() || failure.signature.has_anomaly(&["unseen"]);
+        let is_missing = failure.signature.is_missing_write();
         let span =
             failure.span.as_ref().filter(|_| !is_missing || failure.wrong_operation().is_some());
         let end = span.map_or(u64::MAX, |span| span.end);

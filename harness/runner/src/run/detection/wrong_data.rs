@@ -51,7 +51,7 @@ pub(super) fn classify(
     }
     let workload = Some(part.workload.name);
     // A checker that has a name for a loss tells its other anomalies from that loss by itself.
-    let is_loss = |it: &Failure| it.signature.is_loss() || it.signature.has_anomaly(&["unseen"]);
+    let is_loss = |it: &Failure| it.signature.is_missing_write();
     let named = invalid.iter().map(|check| of_check(check, workload));
     let mut named = Vec::from_iter(named.filter(|all| all.iter().any(is_loss)).flatten());
     named.retain(|it| !is_loss(it) || !durability.lost.is_empty());
