@@ -25,7 +25,12 @@ pub(crate) fn judge(
     let longest = faults.iter().filter_map(|fault| Some(fault.recovery?.at_least)).max();
     let is_extended = facts.recovery.is_some() && longest > Some(facts.recovery_limit);
     let limit = if is_extended { measurement.load.recovery_limit } else { facts.recovery_limit };
-    let result = |outcome, summary: String| Recovery { outcome, time, limit, summary };
+    let result = |outcome, mut summary: String| {
+        for node in &facts.remedied {
+            summary += &format!("; Breakwater restarted {node} after a documented failure");
+        }
+        Recovery { outcome, time, limit, summary }
+    };
     let limit_text = words::duration(limit);
     let origin = if last.is_some() { "the last heal" } else { "the end of the load" };
 

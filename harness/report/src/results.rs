@@ -167,6 +167,9 @@ pub struct RunFacts {
     /// The reasons why the system did not recover: nodes that do not serve or catch up, operations that do not succeed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unrecovered: Vec<String>,
+    /// The nodes that the harness restarted after a documented failure.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub remedied: Vec<NodeId>,
     /// The limit for the recovery time, in ns.
     pub recovery_limit: u64,
     /// End of the last operation, in ns.

@@ -90,7 +90,13 @@ fn a_documented_failure() {
     };
     let run = format!("{RUN} --step '1s for 300ms: kill n1'");
     let remedy = "n1 is restarted, as its documentation prescribes";
-    project("'500', 'wedges'", &documented("restart")).expect(0, &run, &[remedy]);
+    let summary = "Breakwater restarted n1 after a documented failure";
+    project("'500', 'wedges'", &documented("restart")).expect(0, &run, &[remedy, summary]);
     let said = project("'500', 'wedges'", &documented("disk-full")).expect(3, &run, &[]);
-    assert!(!said.contains(remedy), "{said}");
+    assert!(!said.contains(remedy) && !said.contains(summary), "{said}");
+
+    let misspelt = documented("restart").replace("then = 'restart'", "then = 'reboot'");
+    project("'500'", &misspelt).expect(254, &run, &["documented[0].then: the only remedy is"]);
+    let known = "[[known]]\nissue = '8'\ntitle = 'Old'\nfailures = [{ check = 'crash', message = 'page 7' }]";
+    project("'500'", known).expect(254, "doctor --adapter test.toml", &["write # for each number"]);
 }

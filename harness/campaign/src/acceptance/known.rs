@@ -5,13 +5,14 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use nemesis::FaultClass;
+use platform::output;
 use report::recorded_run;
 use report::results::{ADAPTER_FILE, KNOWN_BUGS};
 use runner::failure::{FaultsAndSettings, Signature};
 use runner::run::detection::evidence;
 use serde::Deserialize;
 
-use super::Label;
+use super::{Label, check_pattern};
 
 /// One `[[known]]` table.
 #[derive(Debug, Deserialize)]
@@ -30,6 +31,12 @@ pub struct KnownBug {
     #[serde(default)]
     lost: BTreeSet<String>,
     failures: Vec<Signature>,
+}
+
+/// Validates one `[[known]]` table.
+pub(super) fn check(table: &toml::Table) -> Result<(), String> {
+    let bug = KnownBug::deserialize(table.clone()).map_err(|it| output::one_line(it.message()))?;
+    bug.failures.iter().try_for_each(check_pattern)
 }
 
 /// The first known bug that fits `failure` of the run in the folder `run`, which has lost these files.

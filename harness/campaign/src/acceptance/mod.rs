@@ -30,7 +30,6 @@ use record::program;
 use runner::failure::{ANY, Evidence, FaultsAndSettings, RunConditions, Signature};
 use runner::run::RunSpec;
 use runner::run::command_line;
-use runner::run::phases::remedies;
 use runner::scenario::{Identity, Rate, Scenario};
 use runner::usage::BadUsage;
 use serde::{Deserialize, Serialize};
@@ -332,32 +331,13 @@ impl Entry {
         if let Some((field, _)) = required.iter().find(|(_, is_missing)| *is_missing) {
             return Err(format!("`{field}` is missing"));
         }
-        if self
-            .failures
-            .iter()
-            .chain(&self.consequences)
-            .any(|failure| failure.check.is_empty() && failure.anomaly.is_none())
-        {
-            return Err("each failure needs a `check` or an `anomaly`".to_owned());
-        }
+        self.failures.iter().chain(&self.consequences).try_for_each(check_pattern)?;
         if let Some(setting) = self
             .settings
             .iter()
             .find(|setting| !setting.contains('=') && !setting.starts_with("--"))
         {
             return Err(format!("the setting {setting:?} is not NAME=VALUE"));
-        }
-        let mut messages = self
-            .failures
-            .iter()
-            .chain(&self.consequences)
-            .filter_map(|failure| failure.message.as_ref());
-        if let Some(message) =
-            messages.find(|message| message.contains(|sign: char| sign.is_ascii_digit()))
-        {
-            return Err(format!(
-                "the message {message:?} matches no failure\nhint: write # for each number"
-            ));
         }
         if let Some(scenario) = &self.scenario {
             RunSpec::with_steps_of(scenario).map(drop).map_err(|BadUsage(reason)| reason)?;
@@ -415,20 +395,29 @@ impl Accepted {
     }
 }
 
+/// Rejects an element of `failures` that cannot match the failure that its author has meant.
+fn check_pattern(failure: &Signature) -> Result<(), String> {
+    if failure.check.is_empty() && failure.anomaly.is_none() {
+        return Err("each failure needs a `check` or an `anomaly`".to_owned());
+    }
+    match &failure.message {
+        Some(message) if message.contains(|sign: char| sign.is_ascii_digit()) => Err(format!(
+            "the message {message:?} matches no failure\nhint: write # for each number"
+        )),
+        _ => Ok(()),
+    }
+}
+
 /// Parses the `[[documented]]` tables of an adapter file, and validates them and its `[[known]]` tables.
 pub fn documented(adapter_file: &Adapter) -> Result<Vec<Entry>, BadUsage> {
     for (number, table) in (1..).zip(&adapter_file.known) {
-        known::KnownBug::deserialize(table.clone()).map_err(|error| {
-            let reason = output::one_line(error.message());
+        known::check(table).map_err(|reason| {
             BadUsage(format!("{}: [[known]] {number}: {reason}", adapter_file.name()))
         })?;
     }
     let read = |table: &toml::Table| {
         let mut table = table.clone();
-        let remedy = table.remove(remedies::FIELD);
-        if remedy.as_ref().is_some_and(|it| it.as_str() != Some(remedies::RESTART)) {
-            return Err(format!("`{}` must be \"{}\"", remedies::FIELD, remedies::RESTART));
-        }
+        let remedy = table.remove("then");
         let entry: Entry = table.try_into().map_err(|error: toml::de::Error| error.to_string())?;
         if !entry.system.is_empty() || entry.scenario.is_some() || entry.released.is_some() {
             return Err(

@@ -51,6 +51,11 @@ pub(super) fn check(adapter: &Adapter) -> Result<(), Mistake> {
     settings(adapter)?;
     operators(adapter)?;
     faults(adapter)?;
+    for (index, table) in adapter.documented.iter().enumerate() {
+        let is_restart = table.get("then").is_none_or(|then| then.as_str() == Some("restart"));
+        let field = format!("documented[{index}].then");
+        require(is_restart, &field, "the only remedy is \"restart\"")?;
+    }
     for (name, values) in &adapter.hunt.options {
         let field = format!("hunt.options.{name}");
         require(!values.is_empty(), &field, "the list is empty")?;

@@ -132,6 +132,8 @@ pub struct Cluster {
     had_outage: AtomicBool,
     /// The times at which the harness did an operator's part of a heal.
     pub(in crate::run) interventions: Mutex<Vec<std::time::Instant>>,
+    /// The nodes that were restarted after a documented failure.
+    pub(in crate::run) remedied: Mutex<BTreeSet<NodeId>>,
     expected_errors: Mutex<BTreeMap<NodeId, ExpectedErrors>>,
     notes: Mutex<Option<notes::NotesFile>>,
     /// The processes and child processes that have died of a crash signal.
@@ -184,6 +186,7 @@ impl Cluster {
             may_have_single_copies: false,
             had_outage: AtomicBool::new(false),
             interventions: Mutex::default(),
+            remedied: Mutex::default(),
             expected_errors: Mutex::default(),
             notes: Mutex::default(),
             crashes: Mutex::default(),

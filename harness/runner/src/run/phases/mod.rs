@@ -10,7 +10,7 @@ pub mod final_reads;
 pub(crate) mod one_cluster;
 pub(crate) mod recording;
 pub mod recovery;
-pub mod remedies;
+mod remedies;
 pub mod terms;
 pub(crate) mod untested_faults;
 mod unused_disks;

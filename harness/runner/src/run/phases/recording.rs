@@ -469,6 +469,7 @@ pub async fn run_recorded_phases(
     if let Err(error) = load.write(&run_folder.path()) {
         facts.harness_failures.push(output::format_error_chain(&error));
     }
+    facts.remedied = Vec::from_iter(cluster.remedied.lock().iter().copied());
     facts.shed_starts = load.dropped.iter().map(|backlog| backlog.count).sum();
     let ordinary_events = dispatcher.events().len();
     if spec.control.is_some() && facts.recovery.is_some() && !stop.is_requested() {

@@ -381,6 +381,7 @@ async fn apply_remedy<R: Future<Output = Option<String>>>(
             let error = output::one_line(&error);
             output::note(&format!("{node} is restarted, as its documentation prescribes: {error}"));
             cluster.interventions.lock().push(Instant::now());
+            cluster.remedied.lock().insert(node);
             if let Err(error) = cluster.kill(node).and_then(|()| cluster.restart(node)) {
                 tracing::warn!("restart {node}: {error}");
             }

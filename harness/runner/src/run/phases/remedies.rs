@@ -10,15 +10,12 @@ use crate::failure::{Failure, FaultsAndSettings, Signature};
 use crate::run::prepare::resolved::ResolvedRun;
 use crate::run::spec::unusual::unusual_options;
 
-/// The field of a `[[documented]]` table that names its remedy, and (below) its only value.
-pub const FIELD: &str = "then";
-pub const RESTART: &str = "restart";
-
 /// The parts of a `[[documented]]` table that decide whether its remedy applies.
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
 struct Documented {
-    then: String,
+    /// The remedy. An adapter file can name only a restart.
+    then: Option<String>,
     faults: BTreeSet<FaultClass>,
     or_faults: Vec<BTreeSet<FaultClass>>,
     settings: BTreeSet<String>,
@@ -44,7 +41,7 @@ impl Remedies {
                     settings: entry.settings.clone(),
                 })
             };
-            entry.then == RESTART && entry.or_faults.iter().chain([&entry.faults]).any(is_met)
+            entry.then.is_some() && entry.or_faults.iter().chain([&entry.faults]).any(is_met)
         };
         let adapter_file = run.adapter_file();
         let entries = adapter_file.documented().iter().cloned().flat_map(Documented::deserialize);
