@@ -16,7 +16,7 @@ export CARGO_TARGET_DIR CARGO_INCREMENTAL BREAKWATER_TOOLS BREAKWATER_NO_SKIP PA
 # RocksDB is compiled again if the path of its compiler script changes. So the script of the checkout
 # that filled the target folder stays in use while it equals ours.
 compiler_variable=CXX_$(uname -m)_unknown_linux_gnu
-compiler_before=$(cat "$CARGO_TARGET_DIR"/debug/build/librocksdb-sys-*/output 2>/dev/null |
+compiler_before=$(cat "$CARGO_TARGET_DIR"/debug/build/librocksdb-sys/*/run/stdout 2>/dev/null |
     sed -n "s/^$compiler_variable = Some(\(.*\))\$/\1/p" | tail -n 1)
 if cmp -s "$compiler_before" .cargo/rocksdb-cxx; then
     export "$compiler_variable=$compiler_before"

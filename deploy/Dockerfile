@@ -1,6 +1,6 @@
 # One node of the store. Build it from the root of the repository:
 #   docker build -f deploy/Dockerfile -t breakwater .
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 # bindgen, which reads RocksDB's header, needs libclang.
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends clang libclang-dev \

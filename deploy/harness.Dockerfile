@@ -1,7 +1,7 @@
 # The harness, for Kubernetes and other containers; docs/reference/nightly.md has the privileges that it needs.
 # Build it from the root of the repository:
 #   docker build -f deploy/harness.Dockerfile -t breakwater-harness .
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 # bindgen, which reads RocksDB's header, needs libclang.
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends clang libclang-dev \

@@ -10,7 +10,7 @@ fn expect(folder: &Path, code: i32, arguments: &str) -> String {
     let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_harness"));
     let output =
         command.current_dir(folder).args(arguments.split(' ')).output().expect("it starts");
-    let text = String::from_utf8_lossy(&output.stdout).into_owned();
+    let text = String::from_utf8_lossy_owned(output.stdout);
     assert_eq!(
         output.status.code(),
         Some(code),

@@ -24,8 +24,7 @@ struct Dialect {
 
 impl Dialect {
     fn of(header: &str) -> Dialect {
-        let delimiter =
-            [b'\t', b';', b','].into_iter().find(|&sign| header.contains(char::from(sign)));
+        let delimiter = b"\t;,".iter().copied().find(|&sign| header.contains(char::from(sign)));
         let delimiter = delimiter.unwrap_or(b'\t');
         Dialect { delimiter, has_quotes: delimiter != b'\t' || header.contains('"') }
     }
@@ -40,7 +39,7 @@ impl Dialect {
 }
 
 fn unquoted(cell: &str) -> String {
-    let inner = cell.strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
+    let inner = cell.strip_circumfix('"', '"');
     inner.map_or_else(|| cell.to_owned(), |inner| inner.replace("\"\"", "\""))
 }
 

@@ -56,7 +56,7 @@ enum Place {
 }
 
 fn node(text: &str) -> Result<u16, String> {
-    let number = text.strip_prefix('n').unwrap_or(text).parse().ok().filter(|number| *number > 0);
+    let number = text.trim_prefix('n').parse().ok().filter(|number| *number > 0);
     number.ok_or_else(|| "a node is a number from 1, or a name such as n2".to_owned())
 }
 

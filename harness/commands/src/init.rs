@@ -55,7 +55,7 @@ fn write_new(folder: &Path, files: &[(&str, String)]) -> Result<(), BadUsage> {
 /// The path of a file as a word for a shell.
 fn shown(folder: &Path, name: &str) -> String {
     let path = folder.join(name);
-    let path = path.strip_prefix(".").unwrap_or(&path);
+    let path = path.trim_prefix(".");
     command_line::quoted(path.as_os_str())
 }
 

@@ -191,11 +191,13 @@ impl Tree {
     }
 
     /// Creates a FIFO, the file of a socket, or an empty file, as the type in `mode` says.
-    pub fn make_node(&mut self, parent: u64, name: &OsStr, mode: u32) -> io::Result<Arc<Inode>> {
-        let kind = SFlag::from_bits_truncate(mode) & SFlag::S_IFMT;
-        if ![SFlag::S_IFIFO, SFlag::S_IFSOCK, SFlag::S_IFREG].contains(&kind) {
-            return Err(Errno::EPERM.into());
-        }
+    pub fn make_node(
+        &mut self,
+        parent: u64,
+        name: &OsStr,
+        kind: SFlag,
+        mode: u32,
+    ) -> io::Result<Arc<Inode>> {
         let directory = self.inode(parent)?;
         mknodat(&directory, name, kind, Mode::from_bits_truncate(mode), 0)?;
         self.note_created(directory, name);

@@ -80,7 +80,7 @@ fn places(path: &Path) -> io::Result<BTreeMap<PathBuf, (u64, u64)>> {
             }
             // `docker save` stores a layer that occurs twice as a link such as `../ID/layer.tar`.
             EntryType::Symlink | EntryType::Link => {
-                links.push((name, target.strip_prefix("..").unwrap_or(&target).to_owned()));
+                links.push((name, target.trim_prefix("..").to_owned()));
             }
             _ => {}
         }

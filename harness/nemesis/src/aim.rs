@@ -204,7 +204,7 @@ impl FaultScope {
                     && (planned.kind.needs_adapter() || has_variant())
             }
         };
-        let name = group.map_or_else(String::new, |name| format!(" of {name}"));
+        let name = group.map_or_default(|name| format!(" of {name}"));
         let aim = FaultScope { nodes, others, group: group.map(str::to_owned) };
         fits.then_some(aim)
             .ok_or_else(|| format!("too few nodes{name} are eligible for this fault"))

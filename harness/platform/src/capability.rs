@@ -225,7 +225,7 @@ fn read_bounded(mut reports: File) -> Result<String, PlatformError> {
             length => bytes.extend_from_slice(&buffer[..length]),
         }
     }
-    Ok(String::from_utf8_lossy(&bytes).into_owned())
+    Ok(String::from_utf8_lossy_owned(bytes))
 }
 
 fn exit() -> ! {

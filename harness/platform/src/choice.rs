@@ -124,7 +124,7 @@ mod tests {
     fn auto_prefers_namespaces() {
         let chosen = choose(PlatformChoice::Auto, FabricChoice::Nftables, &all());
         let chosen = chosen.expect("auto never fails");
-        assert!(matches!(chosen, Chosen::Namespaces { fabric: FabricChoice::Nftables, .. }));
+        std::assert_matches!(chosen, Chosen::Namespaces { fabric: FabricChoice::Nftables, .. });
     }
 
     #[test]
@@ -147,6 +147,6 @@ mod tests {
     fn auto_keeps_its_namespaces_without_nftables() {
         let chosen =
             choose(PlatformChoice::Auto, FabricChoice::Nftables, &without(Capability::Nftables));
-        assert!(matches!(chosen, Ok(Chosen::Namespaces { fabric: FabricChoice::Iptables, .. })));
+        std::assert_matches!(chosen, Ok(Chosen::Namespaces { fabric: FabricChoice::Iptables, .. }));
     }
 }

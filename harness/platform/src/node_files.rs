@@ -29,7 +29,7 @@ pub fn used_paths(main: i32) -> Vec<NodePath> {
 /// An absolute path in the mounts of a process.
 pub fn path_of(pid: i32, inside: PathBuf) -> NodePath {
     let root = PathBuf::from(format!("/proc/{pid}/root"));
-    NodePath { outside: root.join(inside.strip_prefix("/").unwrap_or(&inside)), inside }
+    NodePath { outside: root.join(inside.trim_prefix("/")), inside }
 }
 
 fn written_files(process: &Process) -> Vec<PathBuf> {

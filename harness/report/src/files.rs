@@ -130,7 +130,7 @@ fn write_page(
 /// Points `<root>/latest` to the folder of a run in `root`, with a relative link.
 pub fn link_latest(root: &Path, folder: &Path) -> Result<(), WriteError> {
     let link = root.join("latest");
-    let target = folder.strip_prefix(root).unwrap_or(folder);
+    let target = folder.trim_prefix(root);
     let aside = root.join(format!(".latest.{}", std::process::id()));
     std::os::unix::fs::symlink(target, &aside).and_then(|()| fs::rename(&aside, &link)).map_err(
         |source| {

@@ -184,7 +184,7 @@ mod tests {
             assert_eq!(base64_encode(plain.as_bytes()), encoded);
             assert_eq!(base64_decode(encoded).unwrap(), plain.as_bytes());
         }
-        assert!(matches!(base64_decode("Zg!="), Err(DecodeError::Base64 { position: 2 })));
+        std::assert_matches!(base64_decode("Zg!="), Err(DecodeError::Base64 { position: 2 }));
     }
 
     #[test]

@@ -134,7 +134,7 @@ fn line(numbers: &LiveNumbers, colour: Colour) -> String {
         [] => "no fault".to_owned(),
         faults => format!("fault: {}", faults.join(", ")),
     };
-    let verdict = numbers.verdict.map_or_else(String::new, |verdict| {
+    let verdict = numbers.verdict.map_or_default(|verdict| {
         format!(" | {} so far", colour.verdict(verdict, &verdict_word(verdict).to_lowercase()))
     });
     format!(

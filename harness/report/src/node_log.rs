@@ -185,7 +185,7 @@ pub(crate) fn count_log_lines(folder: &Path) -> LogCounts {
 /// Those of the files that are the log of a node, each with its node.
 fn with_nodes(files: &[String]) -> impl Iterator<Item = (NodeId, &String)> {
     files.iter().filter_map(|file| {
-        let node = file.strip_prefix("nodes/")?.strip_suffix("/log")?;
+        let node = file.strip_circumfix("nodes/", "/log")?;
         Some((NodeId::try_from(node.to_owned()).ok()?, file))
     })
 }

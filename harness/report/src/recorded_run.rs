@@ -220,6 +220,9 @@ mod tests {
         std::fs::write(&path, "1\n{").unwrap();
         assert_eq!(read_json_lines::<u64>(&path).unwrap(), [1]);
         std::fs::write(&path, "{\n1\n").unwrap();
-        assert!(matches!(read_json_lines::<u64>(&path), Err(ReadRunError::Line { line: 1, .. })));
+        std::assert_matches!(
+            read_json_lines::<u64>(&path),
+            Err(ReadRunError::Line { line: 1, .. })
+        );
     }
 }

@@ -107,7 +107,7 @@ impl RunFacts {
     /// A sentence that relates the times of a run to the timestamps in the logs of its nodes.
     pub fn describe_time_zero(&self) -> String {
         let zero = self.began_at.and_then(|it| jiff::Timestamp::from_nanosecond(it.into()).ok());
-        zero.map_or_else(String::new, |zero| {
+        zero.map_or_default(|zero| {
             format!(
                 "Time 0 is {} UTC on a node whose clock was not changed.",
                 zero.strftime("%F %T%.3f")

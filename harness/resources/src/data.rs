@@ -1,7 +1,8 @@
 //! The size of a data directory.
 
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+
+use walkdir::os::unix::MetadataExt;
 
 /// A directory with more entries is measured less often, so that a sample costs at most this on average.
 const ENTRIES_PER_SAMPLE: usize = 200;

@@ -318,8 +318,8 @@ mod tests {
         assert!("groups".parse::<SetupSpec>().is_err());
         assert!("groups=two".parse::<SetupSpec>().is_err());
         let check = |text: &str| text.parse::<SetupSpec>().unwrap().check(TABLE);
-        assert!(matches!(check("grups=2"), Err(SetupError::Unknown { .. })));
-        assert!(matches!(check("groups=2/3"), Err(SetupError::Shared(_))));
+        std::assert_matches!(check("grups=2"), Err(SetupError::Unknown { .. }));
+        std::assert_matches!(check("groups=2/3"), Err(SetupError::Shared(_)));
         assert_eq!(check("plain,tick=5/20"), Ok(()));
     }
 }

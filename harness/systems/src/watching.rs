@@ -23,7 +23,7 @@ pub(crate) fn encode_value(value: &Value) -> Bytes {
 /// A key as the history has it: without the prefix of the workload.
 pub(crate) fn decode_key(stored: &[u8], prefix: &str) -> Value {
     let key = String::from_utf8_lossy(stored);
-    Value::from(key.strip_prefix(prefix).unwrap_or(&key))
+    Value::from(key.trim_prefix(prefix))
 }
 
 /// A page of a scan. Each entry is a revision, a key and a value.

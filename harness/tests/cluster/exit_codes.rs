@@ -86,7 +86,7 @@ pub(crate) fn night(dir: &TestFolder, group: &str, file: &str) -> PathBuf {
 fn beside(dir: &TestFolder, line: &str) -> String {
     let output = dir.command(&line.split(' ').collect::<Vec<_>>()).output().expect("it starts");
     assert_eq!(output.status.code(), Some(254), "{output:?}");
-    String::from_utf8_lossy(&output.stderr).into_owned()
+    String::from_utf8_lossy_owned(output.stderr)
 }
 
 fn violation_of_the_test_run() {

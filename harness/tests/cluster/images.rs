@@ -128,7 +128,7 @@ pub(crate) fn archive(files: Layer) -> Vec<u8> {
         let mut header = tar::Header::new_gnu();
         header.set_mode(path.metadata().map_or(0o755, |original| original.mode()));
         header.set_size(content.len() as u64);
-        let name = path.strip_prefix("/").unwrap_or(&path);
+        let name = path.trim_prefix("/");
         let added = match path.read_link().ok().filter(|_| content.is_empty()) {
             Some(target) => {
                 header.set_entry_type(tar::EntryType::Symlink);

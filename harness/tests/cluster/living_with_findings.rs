@@ -267,7 +267,7 @@ fn an_entry_strikes_only_its_defect() {
             .output()
             .expect("it starts");
         assert!(output.status.success(), "{output:?}");
-        String::from_utf8_lossy(&output.stdout).into_owned()
+        String::from_utf8_lossy_owned(output.stdout)
     };
     let mut wrong = Vec::new();
     for accepted in DEFECTS {

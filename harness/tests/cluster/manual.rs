@@ -30,7 +30,7 @@ fn in_checkout(path: &str) -> PathBuf {
 }
 
 fn read(path: &Path) -> String {
-    String::from_utf8_lossy(&fs::read(path).expect("the checkout is readable")).into_owned()
+    String::from_utf8_lossy_owned(fs::read(path).expect("the checkout is readable"))
 }
 
 /// The files below a folder, without the output of builds and runs.

@@ -51,8 +51,7 @@ fn manuals_have_the_installed_name() {
 /// The subcommands of the program, each of which has a man page.
 fn subcommands(user: &Installed) -> Vec<String> {
     let pages = user.expect(0, "breakwater man pages && ls pages").stdout;
-    let names =
-        pages.lines().filter_map(|page| page.strip_prefix("breakwater-")?.strip_suffix(".1"));
+    let names = pages.lines().filter_map(|page| page.strip_circumfix("breakwater-", ".1"));
     let names: Vec<String> = names.map(str::to_owned).collect();
     assert!(names.iter().any(|name| name == "doctor"), "{pages}");
     names

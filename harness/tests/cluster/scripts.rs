@@ -100,7 +100,7 @@ fn a_failed_night_goes_on_and_is_packed() {
     );
     assert_eq!(text("page"), "**harness suite failed with exit code 1.**\n\n");
     let listed = Command::new("tar").arg("-tvf").arg(path("night.tar.gz")).output();
-    let listed = String::from_utf8_lossy(&listed.expect("tar starts").stdout).into_owned();
+    let listed = String::from_utf8_lossy_owned(listed.expect("tar starts").stdout);
     assert!(listed.contains("results/nightly/new/run") && !listed.contains("/old"), "{listed}");
 
     for (fails, code) in [("hunt", 1), ("sealed-check", 1), ("", 0)] {
@@ -116,12 +116,11 @@ exec "$PROGRAM" "$@"
 
 fn each_ci_test_is_in_one_shard() {
     let dir = TestFolder::new();
-    fs::create_dir(dir.path().join("deps")).expect("the folder is ours");
     fs::write(dir.path().join("mock.sh"), LISTS_TESTS).expect("the folder is ours");
-    install(&dir.path().join("mock.sh"), &dir.path().join("deps/mock"));
+    install(&dir.path().join("mock.sh"), &dir.path().join("mock"));
     let program = std::env::current_exe().expect("a running program has a path");
     let tests_of = |shard: &str| {
-        let line = [".ci/timed", "--program", "./deps/mock", "--ignored", "--skip", "full_size"];
+        let line = [".ci/timed", "--program", "./mock", "--ignored", "--skip", "full_size"];
         let ended =
             script(&dir, &line, &[("TEST_SHARD", shard), ("PROGRAM", &program.to_string_lossy())]);
         ended.assert_code(0);

@@ -110,7 +110,7 @@ fn crawl(get: impl Fn(&str) -> Option<String>) -> Pages {
 fn exported_pages(dir: &TestFolder) -> Pages {
     expect(dir, 0, "site", "");
     let read = |path: &str| fs::read(dir.path().join("site").join(path)).ok();
-    crawl(|path| Some(String::from_utf8_lossy(&read(path)?).into_owned()))
+    crawl(|path| Some(String::from_utf8_lossy_owned(read(path)?)))
 }
 
 /// All pages that `serve` delivers.

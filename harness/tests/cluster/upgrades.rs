@@ -23,7 +23,7 @@ fn shell(dir: &TestFolder, script: &str) -> String {
     let output = Command::new("sh").args(["-ec", script, HARNESS]).current_dir(dir.path()).output();
     let output = output.expect("there is a shell");
     assert!(output.status.success(), "{output:?}");
-    String::from_utf8_lossy(&output.stdout).into_owned()
+    String::from_utf8_lossy_owned(output.stdout)
 }
 
 fn upgrade_check(dir: &TestFolder) -> Value {

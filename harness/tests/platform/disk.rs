@@ -24,7 +24,7 @@ const ROUNDS: u64 = 10;
 /// without fsync.
 pub(crate) fn write_for_ever(path: &str) -> ! {
     let file = File::options().write(true).create(true).truncate(false).open(path).expect("opens");
-    for number in 1.. {
+    for number in 1..u64::MAX {
         let record = record(number);
         let offset = (number - 1) * RECORD as u64;
         file.write_all_at(&record, offset).expect("writes");
@@ -71,7 +71,7 @@ impl DiskScenario<'_> {
         let argv = ["/proc/self/exe", "node", &role, &self.token];
         let command = NodeCommand { argv: argv.map(Into::into).to_vec(), log: self.log() };
         let state = self.platform.process().start(NodeId(1), &command).expect("starts");
-        assert!(matches!(state, ProcessState::Running { .. }), "{state:?}");
+        std::assert_matches!(state, ProcessState::Running { .. });
     }
 
     fn kill_writer(&self) {

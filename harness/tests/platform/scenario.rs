@@ -307,7 +307,7 @@ impl Scenario {
             let start = Instant::now();
             let paused = process.pause(n(1)).expect("pauses");
             let pause_took = start.elapsed();
-            assert!(matches!(paused, ProcessState::Stopped { .. }), "{paused:?}");
+            std::assert_matches!(paused, ProcessState::Stopped { .. });
             for &pid in &first {
                 assert_eq!(state(pid), Some('T'), "all of n1 is stopped");
             }
@@ -318,7 +318,7 @@ impl Scenario {
             let start = Instant::now();
             let resumed = process.resume(n(1)).expect("resumes");
             eprintln!("measured: paused in {pause_took:?}, resumed in {:?}", start.elapsed());
-            assert!(matches!(resumed, ProcessState::Running { .. }), "{resumed:?}");
+            std::assert_matches!(resumed, ProcessState::Running { .. });
             for &pid in &first {
                 assert_ne!(state(pid), Some('T'), "all of n1 runs");
             }

@@ -166,7 +166,7 @@ impl Failure {
 /// The kind of a request that was refused before it was processed, and so had no effect.
 pub(super) fn refused_kind(status: &Status) -> Option<ErrorKind> {
     if let Some(detail) = error_detail(status) {
-        return Some(detail.kind()).filter(|_| !detail.indefinite);
+        return (!detail.indefinite).then(|| detail.kind());
     }
     match status.code() {
         Code::Unimplemented => Some(ErrorKind::Unspecified),

@@ -457,7 +457,7 @@ mod tests {
         assert_eq!(two.standing(), Standing::Founder);
         let (also_wiped, _) = bootstrapping(3, 98);
         meet(&wiped, &also_wiped).unwrap();
-        assert!(matches!(meet(&wiped, &two), Err(MeetError::LostData(_))));
+        std::assert_matches!(meet(&wiped, &two), Err(MeetError::LostData(_)));
         assert_eq!(wiped.standing(), Standing::Bootstrapping);
         // A node that comes back with `--join` is accepted.
         let joining = start(1, 97, &Disk::default(), Standing::Joined);
@@ -481,7 +481,7 @@ mod tests {
         for node in [&one, &two, &three] {
             assert_eq!(node.standing(), Standing::Founder);
         }
-        assert!(matches!(meet(&bootstrapping(1, 11).0, &two), Err(MeetError::LostData(_))));
+        std::assert_matches!(meet(&bootstrapping(1, 11).0, &two), Err(MeetError::LostData(_)));
     }
 
     #[test]
@@ -495,7 +495,7 @@ mod tests {
         let founder = Greeting { standing: Standing::Founder, ..anew.greeting() };
         joined.verify_peer(founder).unwrap();
         let other = Greeting { incarnation: 12, ..founder };
-        assert!(matches!(joined.verify_peer(other), Err(MeetError::LostData(NodeId(1)))));
+        std::assert_matches!(joined.verify_peer(other), Err(MeetError::LostData(NodeId(1))));
         joined.verify_peer(founder).unwrap();
     }
 
@@ -535,7 +535,7 @@ mod tests {
         let one = start(1, 21, &disk, Standing::Bootstrapping);
         all_meet(&[&two, &three]);
         for (from, to) in [(&one, &two), (&two, &one), (&one, &three), (&three, &one)] {
-            assert!(matches!(meet(from, to), Err(MeetError::LostData(NodeId(1)))));
+            std::assert_matches!(meet(from, to), Err(MeetError::LostData(NodeId(1))));
             assert_eq!(from.standing(), Standing::Bootstrapping);
         }
     }
@@ -548,6 +548,6 @@ mod tests {
         assert_eq!(alone.standing(), Standing::Founder);
         let other =
             Greeting { node: NodeId(2), incarnation: 12, standing: Standing::Bootstrapping };
-        assert!(matches!(alone.verify_peer(other), Err(MeetError::BeginsAnew(_))));
+        std::assert_matches!(alone.verify_peer(other), Err(MeetError::BeginsAnew(_)));
     }
 }

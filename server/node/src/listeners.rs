@@ -203,9 +203,8 @@ impl Ports {
         let http = config.http.as_ref().zip(self.http_address);
         Advertised {
             client: chosen(&config.advertise, config.listen, self.client_address),
-            http: http.map_or_else(String::new, |(http, actual)| {
-                chosen(&http.advertise, http.listen, actual)
-            }),
+            http: http
+                .map_or_default(|(http, actual)| chosen(&http.advertise, http.listen, actual)),
         }
     }
 

@@ -67,7 +67,7 @@ impl Peers {
 }
 
 fn framed(message: &impl Serialize) -> Option<Vec<u8>> {
-    let bytes = postcard::to_stdvec(message).ok().filter(|bytes| bytes.len() <= BYTES_MAX)?;
+    let bytes = postcard::to_vec(message).ok().filter(|bytes| bytes.len() <= BYTES_MAX)?;
     let (length, sum) = (bytes.len() as u32, crc32c::crc32c(&bytes));
     Some([&length.to_le_bytes()[..], &sum.to_le_bytes(), &bytes].concat())
 }

@@ -289,7 +289,7 @@ impl Replica {
     /// Proposes the next configuration as the last entry of this one's log.
     fn change(&mut self, change: Change, operator: oneshot::Sender<Result<(), String>>) {
         let proposed = self.members.configuration_after(change).and_then(|next| {
-            let identities = postcard::to_stdvec(&next.members).map_err(|it| it.to_string())?;
+            let identities = postcard::to_vec(&next.members).map_err(|it| it.to_string())?;
             let paxos = self.paxos.as_mut().ok_or("this node is no member")?;
             paxos
                 .reconfigure(cluster_config(&next), Some(identities))
@@ -375,7 +375,7 @@ impl Replica {
             term: (u64::from(earlier) << 32) + u64::from(ballot),
             applied: self.table.applied(),
             is_member: paxos.is_some(),
-            members: current.map_or_else(Vec::new, |it| it.members.keys().copied().collect()),
+            members: current.map_or_default(|it| it.members.keys().copied().collect()),
         }
     }
 }

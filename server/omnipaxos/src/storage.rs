@@ -66,7 +66,7 @@ impl Disk {
             return Ok(identity);
         }
         let identity: u64 = crate::random();
-        self.db.put(IDENTITY, postcard::to_stdvec(&identity)?)?;
+        self.db.put(IDENTITY, postcard::to_vec(&identity)?)?;
         self.db.flush_wal(true)?;
         Ok(identity)
     }
@@ -91,9 +91,9 @@ impl Disk {
         for key in [PROMISE, ACCEPTED_ROUND, DECIDED, COMPACTED, STOP_SIGN] {
             writes.delete(key);
         }
-        writes.put(CONFIGURATION, postcard::to_stdvec(configuration)?);
-        writes.put(START, postcard::to_stdvec(start)?);
-        writes.put(SNAPSHOT, postcard::to_stdvec(&Some(start))?);
+        writes.put(CONFIGURATION, postcard::to_vec(configuration)?);
+        writes.put(START, postcard::to_vec(start)?);
+        writes.put(SNAPSHOT, postcard::to_vec(&Some(start))?);
         self.db.write(writes)?;
         self.db.flush_wal(true)?;
         Ok(())
@@ -180,7 +180,7 @@ impl Storage<Command> for LogStorage {
                 // If it is lost, the node learns it again from the others.
                 StorageOp::SetDecidedIndex(index) => {
                     decided = index;
-                    batch.writes.put(DECIDED, postcard::to_stdvec(&index)?);
+                    batch.writes.put(DECIDED, postcard::to_vec(&index)?);
                 }
                 StorageOp::SetCompactedIdx(index) => {
                     (compacted, end) = (index, end.max(index));
@@ -291,7 +291,7 @@ struct Batch {
 
 impl Batch {
     fn put(&mut self, key: &[u8], value: &impl Serialize) -> StorageResult<()> {
-        self.writes.put(key, postcard::to_stdvec(value)?);
+        self.writes.put(key, postcard::to_vec(value)?);
         self.needs_sync = true;
         Ok(())
     }

@@ -187,7 +187,7 @@ impl World {
                 return self.hurry_lease_holders(node);
             }
             Action::Transfer => {
-                let to = Some(node).filter(|_| self.leader(group) != Some(node));
+                let to = (self.leader(group) != Some(node)).then_some(node);
                 return self.execute_task(group, Task::Transfer(to.map(|to| self.nodes[to].id)));
             }
             Action::Snapshot => {

@@ -235,7 +235,7 @@ async fn is_operation_admitted(
     let mut replies = match KvClient::new(channel.clone()).pipeline(request).await {
         Ok(replies) => replies.into_inner(),
         Err(status) => {
-            assert!(matches!(status.code(), Code::Unauthenticated | Code::PermissionDenied));
+            std::assert_matches!(status.code(), Code::Unauthenticated | Code::PermissionDenied);
             return false;
         }
     };

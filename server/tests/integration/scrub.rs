@@ -165,6 +165,6 @@ async fn a_receiver_refuses_a_snapshot_of_another_position_or_cluster_before_raf
         }
         sink.finish().unwrap_err()
     };
-    assert!(matches!(receive(1), SnapshotError::Corrupt(_)));
+    std::assert_matches!(receive(1), SnapshotError::Corrupt(_));
     assert!(receive(0).to_string().contains("another cluster"));
 }

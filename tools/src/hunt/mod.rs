@@ -93,7 +93,7 @@ enum Variant {
 
 impl Variant {
     fn name(self) -> String {
-        self.to_possible_value().map_or_else(String::new, |value| value.get_name().to_owned())
+        self.to_possible_value().map_or_default(|value| value.get_name().to_owned())
     }
 
     fn argument(self) -> Option<String> {

@@ -47,7 +47,7 @@ pub(crate) fn record(
     {
         let Ok(log) = File::open(node?.path().join("log")) else { continue };
         for line in BufReader::new(log).split(b'\n') {
-            let line = String::from_utf8_lossy(&line?).into_owned();
+            let line = String::from_utf8_lossy_owned(line?);
             bugs.extend(line.split_once(WOULD_ACT).map(|(_, bug)| bug.trim().to_owned()));
         }
     }

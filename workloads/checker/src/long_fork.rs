@@ -107,7 +107,7 @@ pub(super) fn check(
         let name = keys.iter().find(|(_, number)| **number == key as u32);
         let reason = format!(
             "key {} was written more than once, so reads of it reveal no order",
-            name.map_or_else(String::new, |(name, _)| format_truncated(name))
+            name.map_or_default(|(name, _)| format_truncated(name))
         );
         check.verdict = Verdict::Unknown;
         check.summary = format!("not decided: {reason}");

@@ -56,7 +56,7 @@ impl Clients {
     /// The source of an event with this name. Faults may have names of their own, but only clients
     /// invoke operations or learn their outcome. A keyword has its colon.
     pub(super) fn named_process(&mut self, full: &str, kind: EventKind, f: &str) -> Process {
-        let name = full.strip_prefix(':').unwrap_or(full);
+        let name = full.trim_prefix(':');
         let is_fault = kind == EventKind::Info && f != "txn" && name.parse::<u64>().is_err();
         if !is_fault || self.named.contains_key(name) {
             return self.named(name);

@@ -28,7 +28,7 @@ impl EventKind {
             ("fail", EventKind::Fail),
             ("info", EventKind::Info),
         ];
-        let name = name.strip_prefix(':').unwrap_or(name);
+        let name = name.trim_prefix(':');
         NAMES.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, kind)| *kind)
     }
 }

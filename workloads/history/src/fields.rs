@@ -157,7 +157,7 @@ pub(super) fn with_exact_numbers(line: &[u8]) -> Cow<'_, [u8]> {
             continue;
         }
         let number = &rest[..length];
-        let digits = number.strip_prefix(b"-").unwrap_or(number);
+        let digits = number.trim_prefix(b"-");
         let fits = std::str::from_utf8(number)
             .is_ok_and(|text| text.parse::<i64>().is_ok() || text.parse::<u64>().is_ok());
         let is_large = !fits && digits.len() >= DIGITS && digits.iter().all(u8::is_ascii_digit);

@@ -186,8 +186,9 @@ fn date(text: &str) -> Option<(i128, Form)> {
         let words: Vec<&str> = text.split(' ').take(3).collect();
         jiff::Timestamp::strptime(GO, words.join(" ")).ok()
     };
-    let local =
-        || text.parse::<jiff::civil::DateTime>().ok()?.to_zoned(jiff::tz::TimeZone::UTC).ok();
+    let local = || {
+        text.parse::<jiff::civil::DateTime>().ok()?.to_zoned_datetime(jiff::tz::TimeZone::UTC).ok()
+    };
     let time = text
         .parse::<jiff::Timestamp>()
         .ok()

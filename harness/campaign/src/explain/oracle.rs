@@ -103,7 +103,7 @@ mod tests {
         assert_eq!(oracle.classify_run(&Evidence::example(&[], &[DOWN])), OracleAnswer::Same);
         let mut run = Evidence::example(&[], &[GAUGE, DOWN]);
         run.consequences.push((down, vec![gauge]));
-        assert!(matches!(oracle.classify_run(&run), OracleAnswer::Other(_)));
+        std::assert_matches!(oracle.classify_run(&run), OracleAnswer::Other(_));
     }
 
     #[test]
@@ -119,7 +119,7 @@ mod tests {
         oracle.accepted.entries.push(Entry::example(&["kill"], &[GAUGE, DOWN, LOST]));
         assert_eq!(oracle.classify_run(&run(&[LOST])), OracleAnswer::Same);
         assert_eq!(oracle.classify_run(&run(&[GAUGE])), OracleAnswer::Passed);
-        assert!(matches!(oracle.classify_run(&run(&[DOWN])), OracleAnswer::NotReached(_)));
+        std::assert_matches!(oracle.classify_run(&run(&[DOWN])), OracleAnswer::NotReached(_));
 
         let skipped = Evidence {
             inconclusive: vec![InconclusiveCheck::new(
@@ -129,7 +129,7 @@ mod tests {
             )],
             ..run(&[])
         };
-        assert!(matches!(oracle.classify_run(&skipped), OracleAnswer::NotReached(_)));
+        std::assert_matches!(oracle.classify_run(&skipped), OracleAnswer::NotReached(_));
         assert_eq!(
             Oracle { faults: FaultEffects::Optional, ..oracle }.classify_run(&skipped),
             OracleAnswer::Passed

@@ -17,7 +17,7 @@ pub(super) const WOULD_ACT: &str = "planted bug would act";
 pub(super) fn coverage_states(folder: &Path, run: &RecordedRun) -> BTreeSet<String> {
     let mut seen = BTreeSet::new();
     for event in &run.events {
-        let error = event.error.as_deref().map_or_else(String::new, strip_numbers);
+        let error = event.error.as_deref().map_or_default(strip_numbers);
         seen.insert(format!("answer {} {:?} {error}", event.f, event.kind));
     }
     for pair in run.facts.roles.windows(2) {

@@ -337,6 +337,6 @@ fn print(report: &Report, path: &Path) {
         return;
     }
     let here = std::env::current_dir().unwrap_or_default();
-    let shown = path.strip_prefix(&here).unwrap_or(path).display().to_string();
+    let shown = path.trim_prefix(&here).display().to_string();
     output::result(&format!("{}\n", table::table(report, &shown)));
 }

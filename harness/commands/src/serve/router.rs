@@ -152,7 +152,7 @@ impl Served {
             (INDEX, ..) => page::start(&site, &runs(), Edition::Served),
             (RUN_LIST, ..) => page::run_list(&site, &runs(), Edition::Served),
             (_, Some(page), _) if path.ends_with(".html") => page.to_owned(),
-            (.., Ok((file, _))) => String::from_utf8_lossy(&std::fs::read(file)?).into_owned(),
+            (.., Ok((file, _))) => String::from_utf8_lossy_owned(std::fs::read(file)?),
             (.., Err(error)) => {
                 return Ok(self.page_of_folder(path).unwrap_or_else(|| refusal(&error)));
             }

@@ -90,7 +90,7 @@ pub(super) fn install(draft: &Path, site: &Path) -> anyhow::Result<()> {
     }
     for file in old.difference(&new).filter(|file| is_reachable(site, file)) {
         remove_file(&site.join(file))?;
-        let folders = file.ancestors().skip(1).filter(|folder| !folder.as_os_str().is_empty());
+        let folders = file.ancestors().skip(1).filter(|folder| !folder.is_empty());
         // The first folder that is not empty ends this.
         let _ = folders.into_iter().try_for_each(|folder| fs::remove_dir(site.join(folder)));
     }
@@ -103,7 +103,7 @@ fn relative(files: &[PathBuf], root: &Path) -> Files {
 
 /// Whether the path to a file of the site has only real folders, and no symbolic link that leads out of the site.
 fn is_reachable(site: &Path, file: &Path) -> bool {
-    let mut folders = file.ancestors().skip(1).filter(|folder| !folder.as_os_str().is_empty());
+    let mut folders = file.ancestors().skip(1).filter(|folder| !folder.is_empty());
     folders
         .all(|folder| site.join(folder).symlink_metadata().ok().is_none_or(|found| found.is_dir()))
 }

@@ -93,7 +93,7 @@ impl Damage {
             None => file.set_len(offset)?,
         }
         let size = file.metadata()?.len();
-        let name = path.strip_prefix(data).unwrap_or(path).to_owned();
+        let name = path.trim_prefix(data).to_owned();
         Ok(Damage { file: name, offset, size, bit, old, open: file })
     }
 

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
 use std::ops::Range;
-use std::os::unix::fs::{FileExt, MetadataExt};
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -15,6 +15,7 @@ use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 use serde::Serialize;
+use walkdir::os::unix::MetadataExt;
 
 /// Maximum number of bytes that a baseline keeps. The files that changed last come first.
 const BASELINE_BYTES_MAX: u64 = 256 << 20;
@@ -68,7 +69,7 @@ enum Original {
 /// A file or folder of a data directory.
 struct Entry {
     path: PathBuf,
-    metadata: fs::Metadata,
+    metadata: walkdir::Metadata,
 }
 
 impl Baseline {
@@ -123,7 +124,7 @@ impl DataLoss {
         // The records of a log outweigh a header that points to them, which still has a chance.
         let weight = |(_, range): &(PathBuf, Range<usize>)| range.len().isqrt();
         let Ok((recent, range)) = written.choose_weighted(rng, weight) else { return Ok(None) };
-        let relative = |path: &Path| path.strip_prefix(data).unwrap_or(path).to_owned();
+        let relative = |path: &Path| path.trim_prefix(data).to_owned();
         if matches!(kind, LossKind::File | LossKind::Folder) {
             let path = choose_removal(&entries, recent, kind, rng);
             // A power loss may have brought an earlier one back.

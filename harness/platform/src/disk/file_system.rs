@@ -8,15 +8,16 @@ use std::ffi::OsStr;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use disk::ROOT;
 use fuser::{
-    BsdFileFlags, Errno, FileAttr, FileHandle, Filesystem, FopenFlags, Generation, INodeNo,
-    KernelConfig, LockOwner, OpenFlags, RenameFlags, ReplyAttr, ReplyCreate, ReplyData,
-    ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite, Request, TimeOrNow,
-    WriteFlags,
+    Errno, FallocateFlags, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation,
+    INodeNo, InitFlags, KernelConfig, LockOwner, Mode, OpenFlags, Owner, RenameFlags, ReplyAttr,
+    ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs,
+    ReplyWrite, Request, SecurityContext, SetAttr, WriteFlags,
 };
+use nix::sys::stat::SFlag;
 use nix::sys::statvfs::statvfs;
 
 use super::requests::{attributes, kind};
@@ -60,6 +61,8 @@ fn empty(result: io::Result<()>, reply: ReplyEmpty) {
 
 impl Filesystem for FileSystem {
     fn init(&mut self, _: &Request, config: &mut KernelConfig) -> io::Result<()> {
+        // With this capability, the parts of a large direct write could arrive out of order.
+        config.remove_capabilities(InitFlags::FUSE_ASYNC_DIO);
         let too_large = |_| {
             io::Error::other("the kernel rejects the maximum write size of the FUSE file system")
         };
@@ -83,61 +86,66 @@ impl Filesystem for FileSystem {
         &self,
         _: &Request,
         number: INodeNo,
-        mode: Option<u32>,
-        user: Option<u32>,
-        group: Option<u32>,
-        size: Option<u64>,
-        _: Option<TimeOrNow>,
-        _: Option<TimeOrNow>,
-        _: Option<SystemTime>,
+        changes: SetAttr,
         _: Option<FileHandle>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<BsdFileFlags>,
+        _: bool,
         reply: ReplyAttr,
     ) {
-        let owned = self.set_owner(number.0, user, group);
-        attr(owned.and_then(|()| self.set_attributes(number.0, mode, size)), reply);
+        let mode = changes.mode.map(|mode| mode.bits().into());
+        let owned = self.set_owner(number.0, changes.uid, changes.gid);
+        attr(owned.and_then(|()| self.set_attributes(number.0, mode, changes.size)), reply);
     }
 
     fn mkdir(
         &self,
-        request: &Request,
+        _: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        _: u32,
+        mode: Mode,
+        _: Mode,
+        owner: Owner,
+        _: &[SecurityContext],
         reply: ReplyEntry,
     ) {
-        let made = self.add_name(|tree| tree.make_directory(parent.0, name, mode));
-        entry(made.map(|made| self.give_to_caller(made, request)), reply);
+        let made = self.add_name(|tree| tree.make_directory(parent.0, name, mode.bits().into()));
+        entry(made.map(|made| self.give_to(owner, made)), reply);
     }
 
     fn mknod(
         &self,
-        request: &Request,
+        _: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
+        kind: FileType,
+        mode: Mode,
+        _: Mode,
         _: u32,
-        _: u32,
+        owner: Owner,
+        _: &[SecurityContext],
         reply: ReplyEntry,
     ) {
-        let made = self.add_name(|tree| tree.make_node(parent.0, name, mode));
-        entry(made.map(|made| self.give_to_caller(made, request)), reply);
+        let kind = match kind {
+            FileType::NamedPipe => SFlag::S_IFIFO,
+            FileType::Socket => SFlag::S_IFSOCK,
+            FileType::RegularFile => SFlag::S_IFREG,
+            _ => return reply.error(Errno::EPERM),
+        };
+        let made = self.add_name(|tree| tree.make_node(parent.0, name, kind, mode.bits().into()));
+        entry(made.map(|made| self.give_to(owner, made)), reply);
     }
 
     fn symlink(
         &self,
-        request: &Request,
+        _: &Request,
         parent: INodeNo,
         name: &OsStr,
         to: &Path,
+        owner: Owner,
+        _: &[SecurityContext],
         reply: ReplyEntry,
     ) {
         let made = self.add_name(|tree| tree.make_symlink(parent.0, name, to));
-        entry(made.map(|made| self.give_to_caller(made, request)), reply);
+        entry(made.map(|made| self.give_to(owner, made)), reply);
     }
 
     fn readlink(&self, _: &Request, number: INodeNo, reply: ReplyData) {
@@ -167,6 +175,7 @@ impl Filesystem for FileSystem {
         new_parent: INodeNo,
         new_name: &OsStr,
         flags: RenameFlags,
+        _: Option<Owner>,
         reply: ReplyEmpty,
     ) {
         // The kernel has already checked that the new name is free, if it must be.
@@ -177,7 +186,7 @@ impl Filesystem for FileSystem {
         empty(renamed, reply);
     }
 
-    fn open(&self, _: &Request, number: INodeNo, flags: OpenFlags, reply: ReplyOpen) {
+    fn open(&self, _: &Request, number: INodeNo, flags: OpenFlags, _: bool, reply: ReplyOpen) {
         match self.open_file(number.0, flags) {
             Ok(handle) => reply.opened(FileHandle(handle), OPENED),
             Err(error) => reply.error(error.into()),
@@ -186,17 +195,20 @@ impl Filesystem for FileSystem {
 
     fn create(
         &self,
-        request: &Request,
+        _: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        _: u32,
-        _: i32,
+        mode: Mode,
+        _: Mode,
+        _: OpenFlags,
+        _: bool,
+        owner: Owner,
+        _: &[SecurityContext],
         reply: ReplyCreate,
     ) {
-        match self.create_file(parent.0, name, mode) {
+        match self.create_file(parent.0, name, mode.bits().into()) {
             Ok((attributes, handle)) => {
-                let attributes = self.give_to_caller(attributes, request);
+                let attributes = self.give_to(owner, attributes);
                 reply.created(&TTL, &attributes, Generation(0), FileHandle(handle), OPENED);
             }
             Err(error) => reply.error(error.into()),
@@ -344,13 +356,13 @@ impl Filesystem for FileSystem {
         handle: FileHandle,
         offset: u64,
         length: u64,
-        mode: i32,
+        mode: FallocateFlags,
         reply: ReplyEmpty,
     ) {
         let mut state = self.0.lock();
         let done = state.refuse_if_full().and_then(|()| {
             let open = state.open_file(handle.0)?;
-            state.tree.allocate(&open.inode, &open.file, (offset, length), mode)
+            state.tree.allocate(&open.inode, &open.file, (offset, length), mode.bits())
         });
         empty(done, reply);
     }

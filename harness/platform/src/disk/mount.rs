@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use fuser::{BackgroundSession, Config, Session, SessionACL};
+use fuser::{Config, Session, SessionACL};
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::unistd::{getegid, geteuid};
 
@@ -24,7 +24,7 @@ const LOOK_AGAIN: Duration = Duration::from_millis(1);
 pub(super) struct Mounted {
     target: PathBuf,
     shared: std::sync::Arc<Shared>,
-    session: BackgroundSession,
+    session: JoinHandle<std::io::Result<()>>,
     late: JoinHandle<()>,
 }
 
@@ -45,14 +45,14 @@ impl Mounted {
     /// Whether the file system still answers the kernel. If not, its users get the error "not
     /// connected".
     pub(super) fn is_served(&self) -> bool {
-        !self.session.guard.is_finished()
+        !self.session.is_finished()
     }
 
     /// Unmounts a file system that stopped by itself. Returns the reason.
     pub(super) fn give_up(self) -> String {
         let detached = detach(&self.target);
         self.shared.stop_sync_thread();
-        let why = match self.session.guard.join() {
+        let why = match self.session.join() {
             Ok(Ok(())) => "its session ended without an error".to_owned(),
             Ok(Err(error)) => format!("its session ended: {error}"),
             Err(_) => "its session panicked".to_owned(),
@@ -68,7 +68,7 @@ impl Mounted {
         detach(&self.target)?;
         self.shared.stop_sync_thread();
         let deadline = Instant::now() + END_TIMEOUT;
-        while !(self.session.guard.is_finished() && self.late.is_finished()) {
+        while !(self.session.is_finished() && self.late.is_finished()) {
             if Instant::now() >= deadline {
                 let what = format!("wait for the file system on {}", self.target.display());
                 return Err(PlatformError::timeout(what, END_TIMEOUT));
@@ -86,7 +86,9 @@ fn serve(
     shared: std::sync::Arc<Shared>,
 ) -> std::io::Result<Mounted> {
     let files = FileSystem(shared.clone());
-    let session = Session::from_fd(files, device, SessionACL::All, Config::default())?.spawn()?;
+    let session = Session::from_fd(files, device, SessionACL::All, Config::default())?;
+    // `Session::spawn` would hide the thread, and with it whether the session has ended.
+    let session = std::thread::Builder::new().name("disk".to_owned()).spawn(|| session.run())?;
     let for_late = shared.clone();
     let late = std::thread::Builder::new()
         .name("late-syncs".to_owned())

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use disk::{Inode, SECTOR, Tree};
-use fuser::{FileAttr, FileType, INodeNo, OpenAccMode, OpenFlags, Request};
+use fuser::{FileAttr, FileType, INodeNo, OpenAccMode, OpenFlags, Owner};
 use nix::fcntl::AtFlags;
 use nix::unistd::fchownat;
 
@@ -86,8 +86,8 @@ impl FileSystem {
 
     /// Gives a new file to the user who has made it. Only containers of root have other users than the
     /// harness.
-    pub(super) fn give_to_caller(&self, made: FileAttr, request: &Request) -> FileAttr {
-        let [uid, gid] = [request.uid(), request.gid()];
+    pub(super) fn give_to(&self, owner: Owner, made: FileAttr) -> FileAttr {
+        let Owner { uid, gid, .. } = owner;
         let is_given = uid != made.uid && self.set_owner(made.ino.0, Some(uid), Some(gid)).is_ok();
         if is_given { FileAttr { uid, gid, ..made } } else { made }
     }

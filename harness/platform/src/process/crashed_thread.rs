@@ -41,7 +41,7 @@ impl CrashedThread {
         // After chroot(2), the paths of a process begin at the root of its mount namespace.
         let root = process.root().ok()?.display().to_string();
         let open = |mapping: &CodeMapping| {
-            let path = mapping.path.strip_prefix(&root).unwrap_or(&mapping.path);
+            let path = mapping.path.trim_prefix(&root);
             Some((mapping.path.clone(), File::open(format!("/proc/{thread}/root/{path}")).ok()?))
         };
         let files = code.iter().filter_map(open).collect();

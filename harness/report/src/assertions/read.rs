@@ -70,7 +70,7 @@ impl Assertions {
         });
         let mut left = TOTAL_MAX;
         for path in paths {
-            let name = path.strip_prefix(&folder).unwrap_or(&path).to_string_lossy();
+            let name = path.trim_prefix(&folder).to_string_lossy();
             let name = one_line(&name);
             if is_wanted(&name)
                 && let Err(error) = assertions.read_file(&path, &name, &mut left)

@@ -107,8 +107,5 @@ fn label(edge: &DependencyEdge, characters: usize) -> String {
 }
 
 fn text(anomaly: &Anomaly, operation: usize) -> String {
-    anomaly
-        .operations
-        .get(operation)
-        .map_or_else(String::new, |it| format!("{}  {}", it.label, it.text))
+    anomaly.operations.get(operation).map_or_default(|it| format!("{}  {}", it.label, it.text))
 }

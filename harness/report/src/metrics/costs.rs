@@ -87,7 +87,7 @@ impl Cost {
             Cost::Files | Cost::Threads => words::count(whole),
             Cost::Syncs | Cost::Messages => {
                 let text = format!("{value:.2}");
-                text.strip_suffix('0').unwrap_or(&text).to_owned()
+                text.trim_suffix('0').to_owned()
             }
         }
     }

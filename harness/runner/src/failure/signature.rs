@@ -338,7 +338,7 @@ impl fmt::Display for Signature {
 fn matches(pattern: &str, text: &str) -> bool {
     let Some((start, rest)) = pattern.split_once(ANY) else { return pattern == text };
     let (middle, end) = rest.rsplit_once(ANY).unwrap_or(("", rest));
-    let inner = text.strip_prefix(start).and_then(|text| text.strip_suffix(end));
+    let inner = text.strip_circumfix(start, end);
     inner
         .and_then(|inner| {
             middle.split(ANY).try_fold(inner, |left, part| Some(left.split_once(part)?.1))

@@ -178,7 +178,7 @@ fn shorten_quote(text: &str) -> String {
     // An uncaught exception of C++ has its message after its type.
     let text = text.split_once("what():  ").map_or(text, |(_, message)| message);
     // A leading `#` stands for the timestamp of a log line.
-    words::shorten(text.strip_prefix("# ").unwrap_or(text), QUOTE_MAX)
+    words::shorten(text.trim_prefix("# "), QUOTE_MAX)
 }
 
 /// The message of a crash, or else its signal or exit status.

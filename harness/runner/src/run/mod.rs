@@ -441,7 +441,7 @@ fn next_steps(options: &ResolvedRun, exit: Exit, run_folder: &RunFolder) -> Stri
 pub fn relative_to_cwd(path: impl AsRef<Path>) -> String {
     let path = path.as_ref();
     let here = std::env::current_dir().unwrap_or_default();
-    path.strip_prefix(&here).unwrap_or(path).display().to_string()
+    path.trim_prefix(&here).display().to_string()
 }
 
 fn run_info(

@@ -251,7 +251,7 @@ impl Adapter {
 
     /// Whether the adapter file is a part of this program.
     pub fn is_built_in(&self) -> bool {
-        self.here.as_os_str().is_empty()
+        self.here.is_empty()
     }
 
     /// Checks the sections, and derives the facts from them.

@@ -26,7 +26,7 @@ impl Adapter {
         }
         for word in self.facts.command_words.iter().flat_map(|text| words(&without_code(text))) {
             let beside = self.here.join(word.trim_start_matches('/'));
-            let beside = Some(beside).filter(|_| !self.is_built_in());
+            let beside = (!self.is_built_in()).then_some(beside);
             let found = platform::find_program(installed::locate(&word).as_os_str()).ok();
             for script in beside.into_iter().chain(found) {
                 names.extend(words(&commands_of(&script)));

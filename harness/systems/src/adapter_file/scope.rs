@@ -369,7 +369,7 @@ impl<'a> Scope<'a> {
     /// paths relative to the working directory, so there only a program that is missing is looked for.
     fn beside_file(&self, word: &str, is_program: bool) -> Option<PathBuf> {
         let here = &self.adapter.here;
-        let path = here.join(word.strip_prefix("./").unwrap_or(word));
+        let path = here.join(word.trim_prefix("./"));
         let is_missing_program = || is_program && platform::find_program(word.as_ref()).is_err();
         let is_meant = match self.adapter.format {
             _ if !here.is_absolute() || word.starts_with('/') || word.contains('{') => false,

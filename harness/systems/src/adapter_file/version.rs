@@ -61,7 +61,7 @@ impl Adapter {
     }
 
     fn upgraded_version(&self, upgrade: &Path) -> io::Result<String> {
-        let programs = Some(upgrade).filter(|_| !self.has_node_image());
+        let programs = (!self.has_node_image()).then_some(upgrade);
         let scope = Scope::new(self).with_programs(programs);
         let argv = scope.render_command("version.command", &self.version.command)?;
         let newer = Source::new(&upgrade.to_string_lossy(), Path::new("/"));

@@ -98,7 +98,7 @@ impl Connection {
                 return Err(io::Error::new(io::ErrorKind::Unsupported, text).into());
             }
             let salt = parts.next().unwrap_or_default();
-            let salt = salt.strip_suffix(&[0]).unwrap_or(salt);
+            let salt = salt.trim_suffix(&[0]);
             connection.send(number.wrapping_add(1), &proof(password, salt)).await?;
             reply = connection.packet().await?.1;
         }

@@ -109,8 +109,9 @@ async fn is_ready(access: &Access, address: SocketAddr, nodes: usize) -> Option<
     let known = sentinel.command(&["SENTINEL", "MASTER", GROUP]).await.ok()?;
     let number = |name: &str| {
         let words: Vec<Option<String>> = known.elements().iter().map(Reply::text).collect();
-        let found = words.chunks_exact(2).find(|pair| pair[0].as_deref() == Some(name))?;
-        found[1].as_ref()?.parse::<usize>().ok()
+        let [_, value] =
+            words.as_chunks().0.iter().find(|[key, _]| key.as_deref() == Some(name))?;
+        value.as_ref()?.parse::<usize>().ok()
     };
     let knows_all = number("num-other-sentinels")? == others && number("num-slaves")? == others;
     Some(replicates && knows_all)

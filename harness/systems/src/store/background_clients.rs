@@ -86,7 +86,7 @@ async fn visit(
     is_closed_loop: Arc<AtomicBool>,
 ) {
     let value = vec![b'v'; bytes];
-    for visit in 0_usize.. {
+    for visit in 0..usize::MAX {
         let node = nodes[visit % nodes.len()];
         let value = value.clone();
         let visitor = tokio::spawn(async move {

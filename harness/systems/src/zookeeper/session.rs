@@ -271,7 +271,7 @@ mod tests {
     #[tokio::test]
     async fn a_refusal_has_no_effect_and_a_failure_may_have() {
         let refused = session_with(header(BAD_VERSION)).await.set("/a", b"", 1).await;
-        assert!(matches!(refused, Err(Refusal::BadVersion)), "{refused:?}");
+        std::assert_matches!(refused, Err(Refusal::BadVersion));
         for (error, doubt) in [(-4, true), (-7, true), (-102, false), (-112, false)] {
             let failed = session_with(header(error)).await.create("/a", b"").await;
             assert_eq!(Failure::from(failed.unwrap_err()).is_in_doubt(), doubt, "{error}");

@@ -108,7 +108,7 @@ impl World {
     fn about_task(&self, process: &str, file: &str) -> Result<Option<String>, Trouble> {
         let path = Path::new("/proc").join(process).join(file);
         let name = file.strip_prefix("task/").and_then(|thread| thread.split_once('/'));
-        let read = || fs::read(&path).map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+        let read = || fs::read(&path).map(String::from_utf8_lossy_owned);
         Ok(Some(match name.map_or(file, |(_, name)| name) {
             // The first process is a copy of the harness outside.
             "cmdline" if process == "1" => "init\0".to_owned(),

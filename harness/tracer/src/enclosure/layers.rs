@@ -134,7 +134,7 @@ impl Layers {
 
     /// Translates a host path to its path in the copy.
     pub(super) fn path_in_copy(&self, place: &Path) -> PathBuf {
-        self.root.join(place.strip_prefix("/").unwrap_or(place))
+        self.root.join(place.trim_prefix("/"))
     }
 
     /// A copy of a file or folder, even if a world has its own files at that path.

@@ -153,10 +153,7 @@ impl Root {
             .filter_map(|(point, place)| Some((path.strip_prefix(point).ok()?, place)));
         match around.rev().min_by_key(|(below, _)| below.as_os_str().len()) {
             Some((below, Some(place))) => joined(place, below),
-            _ => joined(
-                format!("/proc/{process}/root").as_ref(),
-                path.strip_prefix("/").unwrap_or(&path),
-            ),
+            _ => joined(format!("/proc/{process}/root").as_ref(), path.trim_prefix("/")),
         }
     }
 

@@ -2,7 +2,7 @@
 //! the world's network namespace only.
 
 use std::io;
-use std::os::fd::{AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
+use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd};
 
 use nix::errno::Errno;
 use nix::sys::socket::{self, AddressFamily, Backlog, MsgFlags, SockFlag, SockType, UnixAddr};
@@ -45,9 +45,7 @@ pub(super) fn create_tracer_listener() -> io::Result<OwnedFd> {
 /// Connects a program's socket to the tracer. Returns the tracer's end.
 pub(super) fn connect_to_tracer(gate: &OwnedFd, socket: &OwnedFd) -> io::Result<OwnedFd> {
     connect(socket, GATE)?;
-    let end = socket::accept4(gate.as_raw_fd(), FLAGS)?;
-    // SAFETY: the kernel has just created it for this process.
-    Ok(unsafe { OwnedFd::from_raw_fd(end) })
+    Ok(socket::accept4(gate, FLAGS)?)
 }
 
 /// The name of the other end, if the tracer gave it one.

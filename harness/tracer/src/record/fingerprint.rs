@@ -37,7 +37,7 @@ impl Fingerprint {
             processor.lines().find_map(|line| line.strip_prefix("model name")?.split_once(": "));
         let kernel = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
         Fingerprint {
-            processor: processor.map_or_else(String::new, |(_, name)| name.to_owned()),
+            processor: processor.map_or_default(|(_, name)| name.to_owned()),
             kernel: kernel.trim().to_owned(),
             code: files
                 .into_iter()

@@ -29,7 +29,7 @@ fn main() {
     let files = fs::read_dir(PROBES).expect("the folder of the probes");
     let names = files.filter_map(|file| {
         let name = file.ok()?.file_name().into_string().ok()?;
-        Some(name.strip_prefix("probes_")?.strip_suffix(".py")?.to_owned())
+        Some(name.strip_circumfix("probes_", ".py")?.to_owned())
     });
     let test =
         |name: String| Test::quick(&name.clone(), &[Simulation, Python], move || compare(&name));

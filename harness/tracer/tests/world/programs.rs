@@ -411,7 +411,7 @@ pub(crate) fn start(node: u16, role: &str) {
         arguments: vec!["node".into(), "program".into(), format!("node-{role}")],
         log: format!("{}/{node}.log", tracer::NODES).into(),
     };
-    assert!(matches!(requests::send(&order).unwrap(), NodeState::Running { .. }));
+    std::assert_matches!(requests::send(&order).unwrap(), NodeState::Running { .. });
 }
 
 /// The program of a node.
@@ -432,7 +432,7 @@ fn node(role: &str) {
 
 fn counter() {
     let listener = TcpListener::bind(("0.0.0.0", PORT)).unwrap();
-    for count in 0_u32.. {
+    for count in 0..u32::MAX {
         let (mut socket, _) = listener.accept().unwrap();
         let _ = socket.write_all(&count.to_le_bytes());
     }
@@ -453,7 +453,7 @@ fn nodes() {
     thread::sleep(Duration::from_millis(100));
     assert_eq!(ask(1, Duration::from_secs(1)).unwrap(), 0);
     let paused: NodeState = requests::send(&Request::Pause(1)).unwrap();
-    assert!(matches!(paused, NodeState::Paused { .. }));
+    std::assert_matches!(paused, NodeState::Paused { .. });
     assert!(ask(1, Duration::from_secs(1)).is_err(), "a paused node does not answer");
     let _: NodeState = requests::send(&Request::Resume(1)).unwrap();
     assert_eq!(ask(1, Duration::from_secs(1)).unwrap(), 2, "the pause only delayed an answer");

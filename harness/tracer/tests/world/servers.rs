@@ -56,7 +56,7 @@ fn start(line: &str) {
         arguments: line.split(' ').map(str::to_owned).collect(),
         log: format!("{}/server.log", tracer::NODES).into(),
     };
-    assert!(matches!(requests::send(&order).unwrap(), NodeState::Running { .. }));
+    std::assert_matches!(requests::send(&order).unwrap(), NodeState::Running { .. });
 }
 
 /// Sends a request on a connection of its own. Returns the number in the answer; none if the server

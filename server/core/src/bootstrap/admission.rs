@@ -123,7 +123,7 @@ mod tests {
             {
                 for direction in [Incoming, Outgoing] {
                     let found = own.admit(peer(other), &id(named), direction);
-                    assert!(matches!(found, Err(NotAdmitted::OtherCluster { .. })), "{found:?}");
+                    std::assert_matches!(found, Err(NotAdmitted::OtherCluster { .. }));
                 }
             }
             own.admit(peer(Standing::Joined), &id("1:a,9:9"), Incoming).unwrap();
@@ -134,7 +134,7 @@ mod tests {
     fn a_new_node_takes_its_cluster_only_from_a_peer_that_it_has_reached() {
         let new = node(Standing::Joined, "");
         let found = new.admit(peer(Standing::Joined), &id("1:a"), Incoming);
-        assert!(matches!(found, Err(NotAdmitted::ClusterUnknown)), "{found:?}");
+        std::assert_matches!(found, Err(NotAdmitted::ClusterUnknown));
         // The answer of an earlier release names no cluster.
         new.admit(peer(Standing::Joined), &id(""), Outgoing).unwrap();
         new.admit(peer(Standing::Joined), &id("1:a"), Incoming).unwrap();

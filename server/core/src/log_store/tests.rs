@@ -59,7 +59,7 @@ fn a_group_is_bootstrapped_once() {
         with(&|store| {
             assert_eq!(store.load(GROUP).unwrap().configuration, Some(configuration()));
             let again = store.bootstrap(GROUP, &configuration());
-            assert!(matches!(again, Err(LogStoreError::AlreadyBootstrapped(GROUP))));
+            std::assert_matches!(again, Err(LogStoreError::AlreadyBootstrapped(GROUP)));
         });
     });
 }
@@ -125,7 +125,7 @@ fn a_gap_is_refused_and_changes_nothing() {
         with(&|store| {
             store.write(&[batch(GROUP, entries(1..=2, 1))], true).unwrap();
             let batches = [batch(GROUP, entries(3..=3, 1)), batch(GROUP, entries(5..=5, 1))];
-            assert!(matches!(store.write(&batches, true), Err(LogStoreError::Refused(_))));
+            std::assert_matches!(store.write(&batches, true), Err(LogStoreError::Refused(_)));
             assert_eq!(store.load(GROUP).unwrap().entries, entries(1..=2, 1));
         });
     });

@@ -112,7 +112,7 @@ mod tests {
         proposals.insert(LogIndex(6), Term(2), RequestId(2), 100);
         proposals.insert(LogIndex(7), Term(2), RequestId(3), 100);
         let replies = proposals.answer_applied(LogIndex(6), vec![entry(5, 2), entry(6, 3)]);
-        assert!(matches!(replies[0], (RequestId(1), Reply::Applied { .. })));
+        std::assert_matches!(replies[0], (RequestId(1), Reply::Applied { .. }));
         assert_eq!(replies[1], (RequestId(2), Reply::Rejected(Rejection::Overwritten)));
         assert_eq!(proposals.len(), 1);
     }

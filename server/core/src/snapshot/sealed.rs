@@ -114,11 +114,11 @@ mod tests {
     fn another_kind_and_a_later_format_are_refused() {
         let mut bytes = seal(Kind::Current, &file());
         let found = unseal::<SnapshotFile>(Kind::Meta, Path::new("f"), &bytes);
-        assert!(matches!(found, Err(SnapshotError::Corrupt(_))), "{found:?}");
+        std::assert_matches!(found, Err(SnapshotError::Corrupt(_)));
         bytes[4..8].copy_from_slice(&2_u32.to_le_bytes());
         let sum = checksum(2, &bytes[HEADER_BYTES..]);
         bytes[8..HEADER_BYTES].copy_from_slice(&sum.to_le_bytes());
         let found = unseal::<SnapshotFile>(Kind::Current, Path::new("f"), &bytes);
-        assert!(matches!(found, Err(SnapshotError::Format { found: 2, .. })), "{found:?}");
+        std::assert_matches!(found, Err(SnapshotError::Format { found: 2, .. }));
     }
 }

@@ -251,7 +251,7 @@ fn bytes_out_of_order_or_too_many_are_refused_and_change_nothing() {
         let next = FilePosition { file: 1, ..at };
         for wrong in [FilePosition { offset: 1, ..at }, next, offer.end()] {
             let written = sink.write(wrong, b"x");
-            assert!(matches!(written, Err(SnapshotError::OutOfOrder { .. })), "{written:?}");
+            std::assert_matches!(written, Err(SnapshotError::OutOfOrder { .. }));
         }
         is_refused(sink.write(at, b""));
         is_refused(sink.write(at, &[0; 1000]));
@@ -268,7 +268,7 @@ fn a_wrong_checksum_is_noticed_and_everything_is_received_again() {
     let mut wrong = NEW;
     wrong[1].1 = "anothes";
     let received = receive(&*on_disk.staging(), &offer, wrong, 100);
-    assert!(matches!(received, Err(SnapshotError::Corrupt(_))), "{received:?}");
+    std::assert_matches!(received, Err(SnapshotError::Corrupt(_)));
     let sink = on_disk.staging().begin(offer.clone()).unwrap();
     assert_eq!(sink.position(), FilePosition::default());
     drop(sink);
@@ -279,7 +279,7 @@ fn a_wrong_checksum_is_noticed_and_everything_is_received_again() {
         sink.write(at, NEW[at.file].1.as_bytes()).unwrap();
     }
     fs::write(directory.path().join("incoming/files/1.sst"), "anothex").unwrap();
-    assert!(matches!(sink.finish(), Err(SnapshotError::Corrupt(_))));
+    std::assert_matches!(sink.finish(), Err(SnapshotError::Corrupt(_)));
 
     let memory = MemorySnapshot::new(position(9), configuration(), Versioned::default());
     let staging = MemoryStaging::new(SnapshotLimits::STANDARD);
@@ -287,7 +287,7 @@ fn a_wrong_checksum_is_noticed_and_everything_is_received_again() {
     meta.files[0].crc32c ^= 1;
     let mut sink = staging.begin(meta.clone()).unwrap();
     sink.write(sink.position(), &memory.read(FilePosition::default(), 1000).unwrap()).unwrap();
-    assert!(matches!(sink.finish(), Err(SnapshotError::Corrupt(_))));
+    std::assert_matches!(sink.finish(), Err(SnapshotError::Corrupt(_)));
     assert_eq!(staging.begin(meta).unwrap().position(), FilePosition::default());
 }
 

@@ -299,7 +299,7 @@ mod on_disk {
             transfer(&*from_disk, &*in_memory.staging()),
             transfer(&*from_memory, &*on_disk.staging()),
         ] {
-            assert!(matches!(refused, Err(SnapshotError::Refused(_))), "{refused:?}");
+            std::assert_matches!(refused, Err(SnapshotError::Refused(_)));
         }
     }
 

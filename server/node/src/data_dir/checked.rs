@@ -123,7 +123,7 @@ mod tests {
     fn fields_that_are_not_known_are_no_damage() {
         let other = serde_json::json!({ "node": 1, "size": 2 });
         let found = decode_json::<Fields>(&encode_json(&other));
-        assert!(matches!(found, Err(CheckedFileError::Json(_))), "{found:?}");
+        std::assert_matches!(found, Err(CheckedFileError::Json(_)));
     }
 
     #[test]

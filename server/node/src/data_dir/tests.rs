@@ -24,7 +24,7 @@ fn a_directory_serves_one_process_at_a_time() {
     let directory = tempfile::tempdir().unwrap();
     let _held = open(directory.path(), "c", 1).unwrap();
     let second = open(directory.path(), "c", 1);
-    assert!(matches!(second, Err(DataDirError::Locked { .. })), "{second:?}");
+    std::assert_matches!(second, Err(DataDirError::Locked { .. }));
 }
 
 #[test]
@@ -42,7 +42,7 @@ fn another_node_or_cluster_is_refused() {
     drop(open(directory.path(), "c", 1).unwrap());
     for (cluster, node) in [("c", 2), ("d", 1)] {
         let foreign = open(directory.path(), cluster, node);
-        assert!(matches!(foreign, Err(DataDirError::Foreign { .. })), "{foreign:?}");
+        std::assert_matches!(foreign, Err(DataDirError::Foreign { .. }));
     }
 }
 
@@ -53,7 +53,7 @@ fn another_format_is_refused_even_if_its_fields_differ() {
         let meta = format!(r#"{{"format": {format}, "nodes": []}}"#);
         fs::write(directory.path().join("meta.json"), meta).unwrap();
         let other = open(directory.path(), "c", 1);
-        assert!(matches!(other, Err(DataDirError::Format { found, .. }) if found == format));
+        std::assert_matches!(other, Err(DataDirError::Format { found, .. }) if found == format);
     }
 }
 
@@ -62,7 +62,7 @@ fn a_directory_with_foreign_files_is_refused() {
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("thesis.tex"), "").unwrap();
     let foreign = open(directory.path(), "c", 1);
-    assert!(matches!(foreign, Err(DataDirError::NotOurs { .. })), "{foreign:?}");
+    std::assert_matches!(foreign, Err(DataDirError::NotOurs { .. }));
 }
 
 #[test]
@@ -71,7 +71,7 @@ fn a_later_format_is_refused_by_its_name() {
     let later = serde_json::json!({ "format": DATA_FORMAT + 1, "nodes": [] });
     fs::write(directory.path().join("meta.json"), checked::encode_json(&later)).unwrap();
     let other = open(directory.path(), "c", 1);
-    assert!(matches!(other, Err(DataDirError::Format { found, .. }) if found == DATA_FORMAT + 1));
+    std::assert_matches!(other, Err(DataDirError::Format { found, .. }) if found == DATA_FORMAT + 1);
 }
 
 /// Flips every bit of a file and cuts it everywhere; each time `read` must say that it is damaged.

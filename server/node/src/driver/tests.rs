@@ -71,7 +71,7 @@ impl LogStore for TestLog {
         configuration: &eraftpb::ConfState,
     ) -> Result<(), LogStoreError> {
         let fails = |left: u64| left.checked_sub(1);
-        if self.failures.fetch_update(Ordering::SeqCst, Ordering::SeqCst, fails).is_ok() {
+        if self.failures.try_update(Ordering::SeqCst, Ordering::SeqCst, fails).is_ok() {
             return Err(LogStoreError::AlreadyBootstrapped(group));
         }
         self.log.lock().unwrap().bootstrap(group, configuration)

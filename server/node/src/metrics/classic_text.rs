@@ -4,8 +4,7 @@
 /// of this format would find its samples without a help text and a type.
 pub(crate) fn classic_text(open_metrics: &str) -> String {
     let lines = || open_metrics.lines().filter(|line| *line != "# EOF");
-    let counter =
-        |line: &str| Some(line.strip_prefix("# TYPE ")?.strip_suffix(" counter")?.to_owned());
+    let counter = |line: &str| Some(line.strip_circumfix("# TYPE ", " counter")?.to_owned());
     let counters: Vec<String> = lines().filter_map(counter).collect();
     let mut text = String::with_capacity(open_metrics.len());
     for line in lines() {

@@ -146,6 +146,10 @@ fn acceptor(
 ) -> Result<TlsAcceptor, TlsError> {
     let certificates = certificates("certificate", &files.cert)?;
     let key = private_key(&files.key)?;
+    #[expect(
+        deprecated,
+        reason = "ring lacks post-quantum key exchange, but builds far faster than aws-lc"
+    )]
     let provider = Arc::new(ring::default_provider());
     let certificate_error =
         |source| TlsError::Certificate { cert: files.cert.clone(), key: files.key.clone(), source };

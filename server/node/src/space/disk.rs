@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use std::ffi::CString;
 use std::mem::MaybeUninit;
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
@@ -13,6 +12,7 @@ use std::time::Duration;
 use std::{io, thread};
 
 use server_core::removal::ASIDE;
+use walkdir::os::unix::MetadataExt;
 
 use crate::metrics::Metrics;
 

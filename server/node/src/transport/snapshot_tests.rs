@@ -64,7 +64,7 @@ impl SnapshotInbox for TestInbox {
 
     fn deliver(&self, group: GroupId, message: eraftpb::Message, it: ReceivedSnapshot) -> bool {
         let one_less = |left: usize| left.checked_sub(1);
-        if self.busy.fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_less).is_ok() {
+        if self.busy.try_update(Ordering::Relaxed, Ordering::Relaxed, one_less).is_ok() {
             return false;
         }
         self.delivered.send((group, message, it)).unwrap();
@@ -518,10 +518,10 @@ async fn one_snapshot_of_a_group_is_on_its_way_to_a_peer_and_ends_with_the_sende
     let sender = world.sender("test", slow);
     let first = start(&sender, &source());
     let second = send(&sender, &source()).await;
-    assert!(matches!(second, Err(TransferError::UnderWay)), "{second:?}");
+    std::assert_matches!(second, Err(TransferError::UnderWay));
     drop(sender);
     let end = tokio::time::timeout(DEADLINE, first).await.unwrap().unwrap();
-    assert!(matches!(end, Err(TransferError::Stopping)), "{end:?}");
+    std::assert_matches!(end, Err(TransferError::Stopping));
 }
 
 #[tokio::test]
@@ -539,7 +539,7 @@ async fn a_transfer_waits_for_its_turn_and_not_for_ever() {
     let other = Transfer { to: NodeId(3), group: GROUP, message: message(), source: source() };
     sender.send(other, move |result| drop(done.send(result)));
     let end = tokio::time::timeout(DEADLINE, end).await.unwrap().unwrap();
-    assert!(matches!(end, Err(TransferError::NoTurn(_))), "{end:?}");
+    std::assert_matches!(end, Err(TransferError::NoTurn(_)));
     drop((sender, first));
 }
 
@@ -552,5 +552,5 @@ async fn a_peer_that_is_not_there_is_tried_a_few_times() {
     let nobody = socket.local_addr().unwrap();
     let sender = world.sender_to(&nobody.to_string(), "test", OPTIONS);
     let end = send(&sender, &source()).await;
-    assert!(matches!(end, Err(TransferError::Connect(_))), "{end:?}");
+    std::assert_matches!(end, Err(TransferError::Connect(_)));
 }

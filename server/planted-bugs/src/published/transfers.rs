@@ -182,7 +182,7 @@ mod tests {
         receive(&*interrupted(&NoLayers), &*later).unwrap();
 
         let staging = interrupted(&planted(Bug::TransferSticks));
-        assert!(matches!(receive(&*staging, &*later), Err(SnapshotError::Busy)));
+        std::assert_matches!(receive(&*staging, &*later), Err(SnapshotError::Busy));
         receive(&*staging, &*earlier).unwrap();
         receive(&*staging, &*later).unwrap();
     }

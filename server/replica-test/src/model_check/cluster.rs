@@ -143,7 +143,7 @@ impl Cluster {
     pub(super) fn describe(&self, action: Action) -> String {
         let message = |digest: u64| {
             let found = self.network.iter().find(|envelope| envelope.digest == digest);
-            found.map_or_else(String::new, |envelope| {
+            found.map_or_default(|envelope| {
                 let message = &envelope.message;
                 format!(
                     "n{} to n{}: {:?} term {} index {}",

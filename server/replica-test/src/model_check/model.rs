@@ -273,8 +273,8 @@ impl Model for ClusterModel {
             if progress.open || progress.next >= self.options.clients[client].len() {
                 continue;
             }
-            for node in 0..state.nodes.len() {
-                if matches!(state.nodes[node].view, NodeView::Up { .. }) {
+            for (node, it) in state.nodes.iter().enumerate() {
+                if matches!(it.view, NodeView::Up { .. }) {
                     actions.push(Action::Invoke { client, node });
                 }
             }

@@ -112,8 +112,8 @@ fn program(line: &str) -> Command {
 #[track_caller]
 fn run(line: &str, code: i32) -> (String, String) {
     let output = program(line).output().unwrap();
-    let out = String::from_utf8_lossy(&output.stdout).into_owned();
-    let err = String::from_utf8_lossy(&output.stderr).into_owned();
+    let out = String::from_utf8_lossy_owned(output.stdout);
+    let err = String::from_utf8_lossy_owned(output.stderr);
     assert_eq!(output.status.code(), Some(code), "{line}\n{out}{err}");
     (out, err)
 }

@@ -43,7 +43,7 @@ async fn a_backup_under_load_has_every_write_acknowledged_before_it() {
     let acknowledged = Arc::new(AtomicUsize::new(0));
     let counter = Arc::clone(&acknowledged);
     let load = tokio::spawn(async move {
-        for number in 0.. {
+        for number in 0..usize::MAX {
             client.put(format!("key {number}"), format!("value {number}")).await.unwrap();
             counter.store(number + 1, Ordering::SeqCst);
             tokio::time::sleep(PAUSE).await;

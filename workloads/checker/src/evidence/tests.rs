@@ -40,12 +40,12 @@ fn impossible(model: &str, operations: &[Operation], set: &[u64]) -> Outcome {
 
 #[track_caller]
 fn refuted(outcome: &Outcome, word: &str) {
-    assert!(matches!(outcome, Outcome::Refuted(why) if why.contains(word)), "{outcome:?}");
+    std::assert_matches!(outcome, Outcome::Refuted(why) if why.contains(word));
 }
 
 #[track_caller]
 fn unproved(outcome: &Outcome, word: &str) {
-    assert!(matches!(outcome, Outcome::Unproved(why) if why.contains(word)), "{outcome:?}");
+    std::assert_matches!(outcome, Outcome::Unproved(why) if why.contains(word));
 }
 
 #[test]

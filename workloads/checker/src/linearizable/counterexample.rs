@@ -86,7 +86,7 @@ fn refused_writes<O>(operations: &[&Operation], subset: &[Entry<O>]) -> Vec<Stri
             operation that failed must have no effect.",
             refused.process,
             refused.f,
-            refused.node.as_ref().map_or_else(String::new, |node| format!(" on {node}")),
+            refused.node.as_ref().map_or_default(|node| format!(" on {node}")),
             refused.f,
         );
         if !steps.contains(&step) {

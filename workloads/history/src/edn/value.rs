@@ -234,8 +234,8 @@ impl<'a> ValueReader<'a> {
     /// Parses the number in the buffer. A number without an exact numeric type stays a text.
     fn number(&mut self) -> Result<Value, ReadError> {
         let text = self.text_of_token(0)?;
-        let plain = text.strip_prefix('+').unwrap_or(&text);
-        let plain = plain.strip_suffix('N').unwrap_or(plain);
+        let plain = text.trim_prefix('+');
+        let plain = plain.trim_suffix('N');
         if let Ok(number) = plain.parse::<i64>() {
             return Ok(Value::Int(number));
         }
@@ -249,12 +249,12 @@ impl<'a> ValueReader<'a> {
         }
         let digits =
             |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-        let unsigned = plain.strip_prefix('-').unwrap_or(plain);
+        let unsigned = plain.trim_prefix('-');
         let is_ratio = unsigned.split_once('/').is_some_and(|(a, b)| digits(a) && digits(b));
         if is_ratio || digits(unsigned) {
             return Ok(Value::from(plain));
         }
-        let decimal = plain.strip_suffix('M').unwrap_or(plain);
+        let decimal = plain.trim_suffix('M');
         match decimal.parse::<f64>() {
             Ok(number) if number.is_finite() => Ok(Value::Float(Float(number))),
             Ok(_) => Ok(Value::from(decimal)),

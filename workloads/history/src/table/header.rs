@@ -6,7 +6,7 @@ use crate::names::Names;
 use crate::unread::canonical_field;
 
 /// The signs between cells.
-const DELIMITERS: [u8; 4] = [b',', b'\t', b';', b'|'];
+const DELIMITERS: [u8; 4] = *b",\t;|";
 
 /// The fields that a column can have.
 const FIELDS: &[&str] = &[

@@ -71,7 +71,7 @@ impl FirstSpellings {
     ) -> Result<(), ReadError> {
         let text = cells.text(field);
         // Programs write integers as `3.0` in a column that has empty cells.
-        let text = if field == "key" { text } else { text.strip_suffix(".0").unwrap_or(text) };
+        let text = if field == "key" { text } else { text.trim_suffix(".0") };
         match self.0.get(&value) {
             Some(first) if first != text => {
                 let hint = format!(

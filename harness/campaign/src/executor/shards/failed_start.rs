@@ -36,7 +36,7 @@ impl FailedStart {
     pub fn read(folder: &Path) -> Option<FailedStart> {
         let name = folder.file_name()?.to_str().filter(|name| name.contains("-of-"))?.to_owned();
         let file = folder.join(FILE);
-        let error = String::from_utf8_lossy(&std::fs::read(&file).ok()?).into_owned();
+        let error = String::from_utf8_lossy_owned(std::fs::read(&file).ok()?);
         Some(FailedStart { name, file, error })
     }
 

@@ -170,7 +170,7 @@ fn new_folder(run: &Path) -> io::Result<PathBuf> {
 fn report(folder: &Path) -> String {
     let here = std::env::current_dir().unwrap_or_default();
     let path = folder.join("report.html");
-    path.strip_prefix(&here).unwrap_or(&path).display().to_string()
+    path.trim_prefix(&here).display().to_string()
 }
 
 #[cfg(test)]

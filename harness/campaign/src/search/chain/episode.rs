@@ -145,7 +145,7 @@ impl<'a> Cluster<'a> {
 
     pub(super) fn variants(&self, kind: &str) -> Vec<Arc<dyn Fault>> {
         let kind = fault_kind(kind).ok().filter(|kind| kind.nodes_min <= self.shape.nodes);
-        kind.map_or_else(Vec::new, |kind| nemesis::faults::step_variants(kind, self.shape))
+        kind.map_or_default(|kind| nemesis::faults::step_variants(kind, self.shape))
     }
 
     /// Picks a kind of crash that may hit all nodes at once. `None` if there is none.

@@ -156,7 +156,8 @@ fn reset(macs: &[u8], from: End, to: End, sequence: u32, acknowledged: u32, flag
 
 /// The Internet checksum (RFC 1071) of an even number of bytes.
 fn checksum(bytes: &[u8]) -> u16 {
-    let mut sum: u32 = bytes.chunks_exact(2).map(|pair| u32::from(number(pair, 0))).sum();
+    let mut sum: u32 =
+        bytes.as_chunks().0.iter().map(|pair| u32::from(u16::from_be_bytes(*pair))).sum();
     while sum > 0xffff {
         sum = (sum & 0xffff) + (sum >> 16);
     }

@@ -130,7 +130,7 @@ fn has_read_step(operation: &TimedOperation<'_>) -> bool {
 /// The most frequent error, as the end of a sentence.
 fn errors(operations: &[&TimedOperation<'_>]) -> String {
     let all = operations.iter().filter_map(|operation| operation.completion?.error.as_deref());
-    commonest_error(all).map_or_else(String::new, |(error, count)| {
+    commonest_error(all).map_or_default(|(error, count)| {
         format!(
             "; {} failed with: {}",
             words::count(count as u64),

@@ -90,8 +90,7 @@ impl ProofUnderLoad {
         while holds(ProofOfService::awaits_attempts) && began.elapsed() < limit + OVERTIME_MAX {
             let _ = timeout(OVERTIME_STEP, complete()).await;
         }
-        let gaps =
-            self.open.lock().as_ref().map_or_else(Vec::new, |open| open.proof.unserved_failures());
+        let gaps = self.open.lock().as_ref().map_or_default(|open| open.proof.unserved_failures());
         ProofOutcome { gaps, took: took.unwrap_or_default() }
     }
 

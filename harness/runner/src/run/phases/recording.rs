@@ -381,7 +381,7 @@ pub async fn run_recorded_phases(
             }
             Some(_) => {
                 // Ctrl-C ends the client programs too.
-                let limit = Some(options.recovery_limit()).filter(|_| !facts.interrupted);
+                let limit = (!facts.interrupted).then(|| options.recovery_limit());
                 let unread =
                     final_reads::read(&mut dispatcher, &options.parts, addresses.len(), limit)
                         .await;

@@ -123,7 +123,7 @@ mod tests {
         let running = announce(folder.path());
         assert_eq!(find(folder.path()).unwrap().nodes["n1"], "127.0.0.1:1");
         drop(running);
-        assert!(matches!(find(folder.path()), Err(NotRunning::Ended { .. })));
+        std::assert_matches!(find(folder.path()), Err(NotRunning::Ended { .. }));
     }
 
     #[test]
@@ -135,6 +135,6 @@ mod tests {
         let mut record: LiveRunRecord = serde_json::from_str(&text).unwrap();
         record.started += 1;
         std::fs::write(&path, serde_json::to_vec(&record).unwrap()).unwrap();
-        assert!(matches!(find(folder.path()), Err(NotRunning::Ended { .. })));
+        std::assert_matches!(find(folder.path()), Err(NotRunning::Ended { .. }));
     }
 }

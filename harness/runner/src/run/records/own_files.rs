@@ -199,7 +199,7 @@ fn list(owner: &Path, names: Vec<PathBuf>, files: &mut Vec<OwnFile>) {
         |name: &&PathBuf| name.components().all(|it| matches!(it, Component::Normal(_)));
     let is_of_run = is_run(owner);
     for name in names.iter().filter(is_inside).filter(|name| name.file_name().is_some()) {
-        let mut parents = Vec::from_iter(name.ancestors().skip(1).filter(|it| *it != ""));
+        let mut parents = Vec::from_iter(name.ancestors().skip(1).filter(|it| !it.is_empty()));
         parents.reverse();
         let reached = parents.iter().take_while(|it| is_folder(&owner.join(it))).count();
         let path = owner.join(name);
@@ -221,7 +221,7 @@ fn list(owner: &Path, names: Vec<PathBuf>, files: &mut Vec<OwnFile>) {
 fn walk(owner: &Path, folder: &Path, files: &mut Vec<OwnFile>) {
     let is_run = is_run(owner);
     for child in children(folder) {
-        let name = child.strip_prefix(owner).unwrap_or(&child);
+        let name = child.trim_prefix(owner);
         if !is_run || run_files::kind(name).is_some() {
             visit(owner, name.to_owned(), files);
         }
@@ -283,7 +283,7 @@ fn of_released_campaign(folder: &Path) -> Vec<PathBuf> {
     }
     let search = fs::read_to_string(folder.join("hunt.json")).unwrap_or_default();
     for path in [children(folder), children(&folder.join("runs"))].concat() {
-        let name = path.strip_prefix(folder).unwrap_or(&path);
+        let name = path.trim_prefix(folder);
         // A search stores the command `explore --plan FOLDER/NAME.toml` for each fault plan that it wrote.
         let end = format!("/{}", name.display());
         let mut commands = search.split("--plan ").skip(1).flat_map(|rest| rest.split('"').next());

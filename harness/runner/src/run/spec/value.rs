@@ -79,12 +79,16 @@ impl<T: Single> OptionValue for Vec<T> {
     }
 }
 
+fn parsed<T: std::str::FromStr<Err: ToString>>(text: &str) -> Result<T, String> {
+    text.parse().map_err(|error: T::Err| error.to_string())
+}
+
 /// Types with `FromStr` and `Display`, whose form in JSON is that of serde.
 macro_rules! displayed {
     ($($type:ty),*) => {$(
         impl Single for $type {
             fn parse(text: &str) -> Result<Self, String> {
-                text.parse::<$type>().map_err(|error| error.to_string())
+                parsed(text)
             }
 
             fn word(&self) -> OsString {

@@ -93,7 +93,7 @@ pub(super) fn naming(path: &Path) -> String {
 /// The text of the adapter file that stands for a compose file, with paths relative to `here`.
 fn translate_compose_file(path: &Path, here: &Path) -> Result<String, String> {
     let mut translated = TRANSLATED.lock();
-    let key = here.join(":").join(path.strip_prefix("/").unwrap_or(path));
+    let key = here.join(":").join(path.trim_prefix("/"));
     if let Some(known) = translated.get(&key) {
         return Ok(known.clone());
     }

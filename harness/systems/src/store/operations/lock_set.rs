@@ -46,7 +46,7 @@ async fn add(connection: &mut Connection<'_>, set: String, element: &Value) -> R
         return Err(Failure::Refused(refusal::READ_FENCED));
     }
     let found = read.results.into_iter().nth(1).flatten();
-    let mut grown = found.map_or_else(Vec::new, |found| found.value.to_vec());
+    let mut grown = found.map_or_default(|found| found.value.to_vec());
     grown.extend_from_slice(format!("{element} ").as_bytes());
     if !connection.kv.txn(guarded(Step::put(set, grown))).await?.held {
         return Err(Failure::Refused(refusal::WRITE_FENCED));

@@ -37,7 +37,7 @@ async fn add(
     for _ in 0..CONFLICTS_MAX {
         let read = connection.kv.get(key.clone()).await.map_err(Failure::without_effect)?;
         let expected = read.found.map(|found| found.value);
-        let mut grown = expected.clone().map_or_else(Vec::new, |value| value.to_vec());
+        let mut grown = expected.clone().map_or_default(|value| value.to_vec());
         grown.extend_from_slice(format!("{element} ").as_bytes());
         if connection.kv.compare_and_set(key.clone(), expected, grown).await?.swapped {
             return Ok(element.clone());

@@ -103,12 +103,12 @@ impl Sector {
     fn decode(bytes: &[u8], seed: u32) -> Option<Sector> {
         let found =
             record::decode(bytes, 0, seed).filter(|found| found.header.kind == Kind::End)?;
-        let end = |bytes: &[u8]| {
+        let end = |bytes: &[u8; END_BYTES]| {
             let index = LogIndex(record::read_u64(bytes, 4));
             let term = Term(record::read_u64(bytes, 12));
             (GroupId(record::read_u32(bytes, 0)), LogPosition { index, term })
         };
-        let ends = bytes[found.payload].chunks_exact(END_BYTES).map(end).collect();
+        let ends = bytes[found.payload].as_chunks().0.iter().map(end).collect();
         Some(Sector { header: found.header, ends })
     }
 }

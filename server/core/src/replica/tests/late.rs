@@ -20,7 +20,7 @@ fn an_append_that_comes_late_and_twice_removes_nothing() {
     assert!(old.iter().any(|append| !append.entries.is_empty()), "{old:?}");
     for number in 1..=12 {
         let reply = cluster.put(1, "key", &number.to_string());
-        assert!(matches!(reply, Some(Reply::Applied { .. })), "{reply:?}");
+        std::assert_matches!(reply, Some(Reply::Applied { .. }));
     }
     let log = cluster.node(2).disk.log.clone();
     for append in [old.clone(), old].concat() {
@@ -69,7 +69,7 @@ fn an_entry_that_reached_no_other_member_is_overwritten() {
     cluster.assert_equal(&[1, 2, 3]);
     assert_eq!(cluster.get(1, "key").unwrap(), "new");
     let fate = cluster.node(1).replies.get(&request);
-    assert!(matches!(fate, Some(Reply::Rejected(_))), "{fate:?}");
+    std::assert_matches!(fate, Some(Reply::Rejected(_)));
 }
 
 /// The same if only the commit index moved just before, which is not written.

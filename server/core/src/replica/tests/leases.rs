@@ -49,7 +49,7 @@ fn a_lease_that_is_kept_alive_lives() {
     let (_, reply) = cluster.ask(1, keep_alive(lease + 1_000));
     assert_eq!(rejected(reply), Some(Rejection::LeaseNotFound));
     let (_, reply) = cluster.ask(2, keep_alive(lease));
-    assert!(matches!(rejected(reply), Some(Rejection::NotLeader { .. })));
+    std::assert_matches!(rejected(reply), Some(Rejection::NotLeader { .. }));
 }
 
 #[test]

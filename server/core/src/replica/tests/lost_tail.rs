@@ -16,7 +16,7 @@ fn with_a_lost_tail(without: Option<u64>) -> Cluster {
             cluster.isolated.extend(without);
         }
         let reply = cluster.put(1, "key", &number.to_string());
-        assert!(matches!(reply, Some(Reply::Applied { .. })), "{reply:?}");
+        std::assert_matches!(reply, Some(Reply::Applied { .. }));
     }
     let disk = cluster.stop(2);
     let left = disk.log.entries.len() - 3;

@@ -260,7 +260,7 @@ fn a_node_with_a_new_disk_gets_no_snapshot_in_which_it_was_a_voter() {
     cluster.change_wholly(1, add(2, true));
     cluster.until("the learner has the state", |it| it.node(2).machine.last_applied().index.0 > 0);
     let (_, taken) = cluster.ask(2, |request| Input::TakeSnapshot { request });
-    assert!(matches!(taken, Some(Reply::SnapshotTaken { .. })), "{taken:?}");
+    std::assert_matches!(taken, Some(Reply::SnapshotTaken { .. }));
     cluster.tick(ELECTION_TICKS);
     cluster.change_wholly(1, MemberChange::Promote { node: NodeId(2) });
     cluster.change_wholly(1, remove(1));

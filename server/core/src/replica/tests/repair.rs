@@ -8,7 +8,7 @@ use crate::types::{LogIndex, RequestId, Term};
 #[track_caller]
 fn put(cluster: &mut Cluster, leader: u64, value: &str) {
     let reply = cluster.put(leader, "key", value);
-    assert!(matches!(reply, Some(Reply::Applied { .. })), "{reply:?}");
+    std::assert_matches!(reply, Some(Reply::Applied { .. }));
 }
 
 /// Stops a node, and takes the last entry of its log and its unflushed state.

@@ -27,7 +27,7 @@ fn far_behind() -> Cluster {
 fn write_much(cluster: &mut Cluster) {
     for number in 0..60 {
         let reply = cluster.put(1, "key", &number.to_string());
-        assert!(matches!(reply, Some(Reply::Applied { .. })), "{reply:?}");
+        std::assert_matches!(reply, Some(Reply::Applied { .. }));
     }
 }
 
@@ -88,7 +88,7 @@ fn a_log_that_is_too_large_takes_no_writes_until_it_is_compacted() {
     let refused = (0..10).find_map(|_| rejected(cluster.put(1, "key", &"v".repeat(500))));
     assert_eq!(refused, Some(Rejection::AtLimit { limit: "log-bytes", max: 2_000 }));
     let (_, reply) = cluster.ask(1, |request| Input::TakeSnapshot { request });
-    assert!(matches!(reply, Some(Reply::SnapshotTaken { .. })), "{reply:?}");
+    std::assert_matches!(reply, Some(Reply::SnapshotTaken { .. }));
 }
 
 #[test]

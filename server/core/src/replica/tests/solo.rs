@@ -162,7 +162,7 @@ fn a_group_with_other_members_is_refused() {
     let (node, address) = (NodeId(2), "n2".to_owned());
     cluster.change_wholly(1, MemberChange::Add { node, address, stay_learner: true });
     let refused = switch(&mut cluster, EngineKind::Solo);
-    assert!(matches!(refused, Err(ReplicaError::NotAlone { .. })), "{refused:?}");
+    std::assert_matches!(refused, Err(ReplicaError::NotAlone { .. }));
 
     // A node that waits to be added.
     let mut cluster = Cluster::led(1);
@@ -184,7 +184,7 @@ fn members_that_the_log_changes_behind_the_state_are_refused() {
     let after = std::mem::replace(&mut disk.state, before);
     cluster.engine = EngineKind::Solo;
     let refused = cluster.start(1);
-    assert!(matches!(refused, Err(ReplicaError::MembersUnsettled)), "{refused:?}");
+    std::assert_matches!(refused, Err(ReplicaError::MembersUnsettled));
     // With the state that has it all, it is alone again.
     cluster.stopped(1).state = after;
     cluster.start(1).expect("there is one member");

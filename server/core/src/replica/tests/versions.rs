@@ -28,7 +28,7 @@ fn a_new_command_waits_until_the_last_member_understands_it() {
     cluster.old.clear();
     cluster.start(3).unwrap();
     cluster.tick(10);
-    assert!(matches!(close(&mut cluster, 1), Some(Reply::Applied { .. })));
+    std::assert_matches!(close(&mut cluster, 1), Some(Reply::Applied { .. }));
     cluster.tick(10);
     cluster.assert_equal(&[1, 2, 3]);
     // An older version takes part again, or for the first time.
@@ -44,7 +44,7 @@ fn the_next_leader_knows_the_common_version_while_a_member_is_down() {
     cluster.stop(1);
     cluster.until("another one leads", |cluster| cluster.leader().is_some());
     let leader = cluster.leader().unwrap();
-    assert!(matches!(close(&mut cluster, leader), Some(Reply::Applied { .. })));
+    std::assert_matches!(close(&mut cluster, leader), Some(Reply::Applied { .. }));
 }
 
 #[test]
@@ -57,7 +57,7 @@ fn a_new_command_waits_until_the_last_member_allows_it() {
         assert_eq!(rejected(close(&mut cluster, 1)), Some(Rejection::NotUnderstood));
         cluster.nodes.get_mut(&holding_back).unwrap().replica.allow_command_version(1);
         cluster.tick(10);
-        assert!(matches!(close(&mut cluster, 1), Some(Reply::Applied { .. })));
+        std::assert_matches!(close(&mut cluster, 1), Some(Reply::Applied { .. }));
     }
 }
 

@@ -66,7 +66,7 @@ fn an_entry_that_cannot_be_read_stops_the_machine() {
     let mut machine = StateMachine::new(MemoryStateStore::default(), config).unwrap();
     let foreign = LogCommand { format: 99, ..in_no_session(put("k", "v")) };
     let refused = machine.apply(&[entry(1, &foreign)]);
-    assert!(matches!(refused, Err(StateMachineError::Command { .. })), "{refused:?}");
+    std::assert_matches!(refused, Err(StateMachineError::Command { .. }));
     assert_eq!(machine.last_applied(), LogPosition::default());
 }
 

@@ -171,8 +171,8 @@ mod tests {
         let error = store.snapshots()[0].describe().unwrap_err();
         assert!(error.to_string().contains("checksum"), "{error}");
         let replaced = store.take_snapshot(&Configuration::default());
-        assert!(matches!(replaced, Err(StateStoreError::Corrupt(_))), "{replaced:?}");
-        assert!(matches!(store.write(Changes::default()), Err(StateStoreError::Corrupt(_))));
+        std::assert_matches!(replaced, Err(StateStoreError::Corrupt(_)));
+        std::assert_matches!(store.write(Changes::default()), Err(StateStoreError::Corrupt(_)));
         drop(store);
         assert!(matches!(open(directory.path()), Err(StateStoreError::Corrupt(_))));
     }

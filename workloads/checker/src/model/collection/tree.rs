@@ -206,7 +206,7 @@ impl SuffixMin {
         let mut node = self.least.len() - 1 - position;
         while node < self.least.len() {
             self.least[node] = self.least[node].min((number, name));
-            node += node & node.wrapping_neg();
+            node += node.isolate_lowest_one();
         }
     }
 
@@ -216,7 +216,7 @@ impl SuffixMin {
         let mut best = (u64::MAX, u32::MAX);
         while node > 0 {
             best = best.min(self.least[node]);
-            node -= node & node.wrapping_neg();
+            node -= node.isolate_lowest_one();
         }
         best
     }

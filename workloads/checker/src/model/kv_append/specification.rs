@@ -154,7 +154,7 @@ fn place(initial: &str, entries: &mut [Entry<KvAppendOp>]) -> Option<Places> {
                 Some(&new) => RegisterOp::Cas { expected: places.nodes[new as usize].parent, new },
                 None => RegisterOp::Write(places.child(NONE, text)),
             },
-            KvAppendOp::Placed(op) => RegisterOp::clone(op),
+            KvAppendOp::Placed(op) => *op,
         });
     }
     Some(places)

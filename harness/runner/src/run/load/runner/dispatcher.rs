@@ -380,7 +380,7 @@ impl Dispatcher {
             }
             if now >= progress_due {
                 progress_due = now + PROGRESS_INTERVAL;
-                let faults = nemesis.as_ref().map_or_else(Vec::new, |nemesis| nemesis.in_force());
+                let faults = nemesis.as_ref().map_or_default(|nemesis| nemesis.in_force());
                 let events = self.history.events();
                 (self.options.progress)(&Progress { elapsed: now, events, faults: &faults });
             }

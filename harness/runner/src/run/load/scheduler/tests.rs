@@ -72,7 +72,7 @@ fn a_late_final_phase_drops_nothing() {
 #[test]
 fn only_operations_that_were_due_before_the_end_are_dropped() {
     let mut scheduler = scheduler(1, Some(100.0));
-    assert!(matches!(scheduler.next(Duration::from_millis(10)), Decision::Invoke { .. }));
+    std::assert_matches!(scheduler.next(Duration::from_millis(10)), Decision::Invoke { .. });
     scheduler.record_completion(0, &completion(0, EventKind::Info), Duration::from_secs(60));
     assert!((997..=1000).contains(&scheduler.dropped_count()), "{}", scheduler.dropped_count());
     assert_eq!(scheduler.load_record().dropped[0].due.end, 10_000_000_000);
@@ -133,7 +133,7 @@ fn the_final_phase_runs_each_workers_last_operations_once() {
     assert_eq!(scheduler.next(Duration::from_secs(1)), Decision::Done);
     scheduler.begin_final();
     let now = Duration::from_secs(2);
-    assert!(matches!(scheduler.next(now), Decision::Invoke { worker: 0, .. }));
+    std::assert_matches!(scheduler.next(now), Decision::Invoke { worker: 0, .. });
     assert_eq!(scheduler.next(now), Decision::Pending);
     scheduler.record_completion(0, &completion(0, EventKind::Ok), now);
     assert_eq!(scheduler.next(now), Decision::Done);

@@ -23,7 +23,7 @@ fn flip(disk: &SimulatedDisk, index: u8, distance: isize) {
 
 #[track_caller]
 fn is_damage<T: std::fmt::Debug>(result: Result<T, LogStoreError>) {
-    assert!(matches!(result, Err(LogStoreError::Damaged { .. })), "{result:?}");
+    std::assert_matches!(result, Err(LogStoreError::Damaged { .. }));
 }
 
 /// Scrubs the whole log in small steps. Returns whether damage was logged.
@@ -86,7 +86,7 @@ fn an_entry_that_changed_since_its_proposal_is_not_written() {
     let proposed = LogPosition { index: LogIndex(1), term: Term(batch.entries[0].term) };
     batch.entries[0].context = context_with_checksum(proposed, b"other data", &[]).into();
     let written = open(&SimulatedDisk::default()).unwrap().write(&[batch], true);
-    assert!(matches!(written, Err(LogStoreError::Refused(_))), "{written:?}");
+    std::assert_matches!(written, Err(LogStoreError::Refused(_)));
 }
 
 #[test]

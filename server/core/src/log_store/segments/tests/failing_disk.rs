@@ -15,7 +15,7 @@ fn fails_for_good(disk: &SimulatedDisk, store: &mut SegmentLogStore, last: u64, 
     disk.set_faults(Faults::default());
     let before = disk.counts();
     let again = store.write(&[next], true);
-    assert!(matches!(again, Err(LogStoreError::Failed)), "{again:?}");
+    std::assert_matches!(again, Err(LogStoreError::Failed));
     assert!(matches!(
         store.bootstrap(OTHER, &eraftpb::ConfState::default()),
         Err(LogStoreError::Failed)
@@ -76,7 +76,7 @@ fn a_full_disk_ends_the_store_and_space_brings_it_back() {
     assert!(error.contains("hint: free space"), "{error}");
     // The spares are used up first.
     assert!(last > 15, "{last}");
-    assert!(matches!(store.write(&[], true), Err(LogStoreError::Failed)));
+    std::assert_matches!(store.write(&[], true), Err(LogStoreError::Failed));
     drop(store);
     disk.set_faults(Faults::default());
     let mut store = open(&disk).unwrap();

@@ -125,7 +125,7 @@ fn a_request_that_would_wait_too_long_is_refused_at_its_arrival() {
     schedule.leave(now, slow);
     let queued = std::iter::from_fn(|| schedule.enqueue(now, MIB, now + TIMEOUT).ok()).count();
     assert_eq!(queued * MIB, 3 * WINDOW_BYTES_MIN + MIB);
-    assert!(matches!(schedule.reserve(now, MIB, now + TIMEOUT), Err(Full::Time { .. })));
+    std::assert_matches!(schedule.reserve(now, MIB, now + TIMEOUT), Err(Full::Time { .. }));
     assert_eq!(schedule.reserve(now, MIB, now + TIMEOUT * 2), Ok(()));
 }
 
@@ -189,7 +189,7 @@ fn a_request_without_a_leader_leaves_the_window_to_others() {
     let second = requests.enqueue(MIB, far()).unwrap().unwrap();
     assert!(second.poll(Instant::now(), None).is_pending());
     first.step_aside();
-    assert!(matches!(second.poll(Instant::now(), None), Poll::Ready(Ok(()))));
+    std::assert_matches!(second.poll(Instant::now(), None), Poll::Ready(Ok(())));
     assert_eq!(fill(&requests).len() * MIB, WAITING_BYTES_MAX - WINDOW_BYTES_MIN);
     drop((first, second));
     assert_eq!(fill(&requests).len() * MIB, WAITING_BYTES_MAX);
