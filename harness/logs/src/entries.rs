@@ -221,7 +221,10 @@ impl Entries {
 
 /// The exception in a line that names a cause, or the exception that was being handled.
 pub fn cause_in(line: &str) -> Option<&str> {
-    let of_node = || line.trim_start().strip_prefix("[cause]: ");
+    let of_node = || {
+        let fields = ["[cause]: ", "[suppressed]: "];
+        fields.iter().find_map(|field| line.trim_start().strip_prefix(field))
+    };
     line.strip_prefix(CAUSE).or(line.strip_prefix(CONTEXT)).or_else(of_node)
 }
 

@@ -11,6 +11,8 @@ use object::{
     Endianness, Object, ObjectSection, ObjectSegment, ObjectSymbol, ReadCache, SymbolKind,
 };
 
+use crate::source_name;
+
 /// The ELF sections with Go's function table: in programs with fixed addresses, and in position-independent ones.
 pub(crate) const GO_SECTIONS: [&str; 2] = [".gopclntab", ".data.rel.ro.gopclntab"];
 /// The magic numbers of Go's function table: in Go 1.18, and since 1.20.
@@ -20,7 +22,7 @@ const GO_START_IN_TABLE: u64 = 3 * 8;
 const GO_START_IN_MODULE: u64 = 22 * 8;
 
 /// The cache key for results of [`own`]. Change it whenever the rules of that function change.
-pub const OWN_VERSION: &str = "own functions, version 2";
+pub const OWN_VERSION: &str = "own functions, version 3";
 /// Name prefixes of the operating system's libraries.
 const SYSTEM_LIBRARIES: [&str; 12] = [
     "ld-",
@@ -66,9 +68,11 @@ impl Function {
     }
 }
 
-/// Whether a name is the wanted one, or ends with it after a module, type or package.
+/// Whether a name is the wanted one, or ends with it after a module, type or package. The wanted
+/// name may be copied from a backtrace of Rust, as in `<db::Log>::append`.
 pub fn is_named(name: &str, wanted: &str) -> bool {
-    let before = name.strip_suffix(wanted);
+    let as_in_source = || wanted.contains(['<', '#']).then(|| source_name(wanted));
+    let before = name.strip_suffix(wanted).or_else(|| name.strip_suffix(&as_in_source()?));
     before.is_some_and(|before| before.is_empty() || before.ends_with(['.', ':', '/']))
 }
 
@@ -185,7 +189,7 @@ pub(crate) fn symbols<'a>(file: &impl Object<'a>) -> Vec<Symbol> {
 
 pub(crate) fn demangle(symbol: &str) -> String {
     if let Ok(of_rust) = rustc_demangle::try_demangle(symbol) {
-        return format!("{of_rust:#}");
+        return source_name(&format!("{of_rust:#}"));
     }
     let options = cpp_demangle::DemangleOptions::new().no_params().no_return_type();
     let of_cpp = cpp_demangle::Symbol::new(symbol).ok().filter(|_| symbol.starts_with("_Z"));
@@ -266,6 +270,15 @@ mod tests {
         let address = std::hint::black_box(demangle as fn(&str) -> String) as *const [u8; 16];
         // SAFETY: code can be read.
         assert_eq!(code, unsafe { *address });
+    }
+
+    #[test]
+    fn a_method_of_this_program_is_found_under_its_name_in_the_source_and_in_a_backtrace() {
+        let all = own(&std::env::current_exe().unwrap()).unwrap();
+        for wanted in ["Function::is_named", "<stacks::functions::Function>::is_named"] {
+            assert!(all.iter().any(|function| function.is_named(wanted)), "{wanted}");
+        }
+        assert!(!all.iter().any(|function| function.name.starts_with("<str>")));
     }
 
     #[test]

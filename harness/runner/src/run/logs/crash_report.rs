@@ -53,7 +53,7 @@ pub(super) fn failure(entry: &Entry, node: NodeId, deed: &str, project: &Path) -
     };
     // A bare name of an exception is no message of the program either.
     let needs_line = !message.contains(' ') || OF_RUNTIMES.iter().any(|it| message.contains(it));
-    let location = frame.map(|frame| match frame.line.filter(|_| needs_line) {
+    let location = frame.as_ref().map(|frame| match frame.line.filter(|_| needs_line) {
         Some(line) => format!("{}:{line}", frame.name(project)),
         None => frame.name(project),
     });

@@ -1,12 +1,12 @@
 //! Finds the program's own frame in a stack trace of Rust, Go, C, C++, Java, Python or Node.js. Pure.
 
+use std::borrow::Cow;
 use std::path::Path;
 
 /// Functions that only report a crash, or that the crashed code has called.
 const RUNTIME_FUNCTIONS: &str = "panic free raise gsignal abort killpg malloc operator";
 /// The beginnings of more such functions, and of the standard libraries of Java and Rust.
-const RUNTIME_PREFIXES: &str =
-    "__ pthread_ go.uber.org/zap java. jdk. sun. std:: core:: alloc:: <std:: <core:: <alloc::";
+const RUNTIME_PREFIXES: &str = "__ pthread_ go.uber.org/zap java. jdk. sun. std:: core:: alloc::";
 /// The packages of Go's standard library that report panics, or panic when they are misused.
 const GO_PACKAGES: &str = "bufio bytes container context database encoding fmt internal io log maps \
                            math net os reflect regexp runtime slices sort strconv strings sync time";
@@ -25,23 +25,23 @@ const LIBRARY_FOLDERS: [(&str, usize); 5] = [
 ];
 
 /// A place in a program. The function or the file is empty if the trace does not name it.
-#[derive(Debug, Default, Clone, Copy)]
+#[derive(Debug, Default, Clone)]
 pub(super) struct Frame<'a> {
-    pub(super) function: &'a str,
+    pub(super) function: Cow<'a, str>,
     file: &'a str,
     pub(super) line: Option<u32>,
 }
 
 impl<'a> Frame<'a> {
     /// `place` is `FILE`, `FILE:LINE` or `FILE:LINE:COLUMN`.
-    pub(super) fn new(function: &'a str, place: &'a str) -> Frame<'a> {
+    pub(super) fn new(function: impl Into<Cow<'a, str>>, place: &'a str) -> Frame<'a> {
         let (mut file, mut line) = (place.trim_start_matches("file://"), None);
         while let Some((before, number)) = file.rsplit_once(':')
             && let Ok(number) = number.parse()
         {
             (file, line) = (before, Some(number));
         }
-        Frame { function, file, line }
+        Frame { function: function.into(), file, line }
     }
 
     /// Such as `append in wal/log.py`. `project` is the folder of the adapter file.
@@ -52,15 +52,18 @@ impl<'a> Frame<'a> {
     }
 
     pub(super) fn is_of_runtime(&self) -> bool {
-        let Frame { function, file, .. } = *self;
+        let Frame { function, file, .. } = self;
         let package = function.split(['.', '/']).next().unwrap_or_default();
         // The path of a module can begin with a host such as `io.example.com`.
         let is_of_go = file.ends_with(".go")
             && GO_PACKAGES.split(' ').any(|it| it == package)
             && function.split_once('/').is_none_or(|(root, _)| root == package);
+        let module = stacks::functions::module(function);
         let is_script = [".py", "js", ".ts"].iter().any(|end| file.ends_with(end));
         let is_runtime_function = RUNTIME_FUNCTIONS.split(' ').any(|it| it == package)
-            || RUNTIME_PREFIXES.split(' ').any(|it| function.starts_with(it));
+            || RUNTIME_PREFIXES
+                .split(' ')
+                .any(|it| function.starts_with(it) || module.starts_with(it));
         is_of_go
             || is_runtime_function && !is_script
             || RUNTIME_PATHS.split(' ').any(|part| file.contains(part))
@@ -87,7 +90,11 @@ fn parse<'a>(line: &'a str, next: &'a str) -> Option<Frame<'a>> {
         // File "/db/log.py", line 8, in append
         let (file, rest) = rest.split_once("\", line ")?;
         let (number, function) = rest.split_once(" in ")?;
-        Some(Frame { function, file, line: number.trim_end_matches(',').parse().ok() })
+        Some(Frame {
+            function: function.into(),
+            file,
+            line: number.trim_end_matches(',').parse().ok(),
+        })
     } else if let Some(rest) = line.strip_prefix("at ") {
         // at java.base/org.db.Log.append(Log.java:12), or at async Log.append (/db/log.js:4:9)
         let (function, place) = rest.rsplit_once('(').unwrap_or(("", rest));
@@ -101,15 +108,18 @@ fn parse<'a>(line: &'a str, next: &'a str) -> Option<Frame<'a>> {
         let rest = rest.split_once(" in ").map_or(rest, |(_, rest)| rest);
         let place = rest.split(' ').rfind(|word| Frame::new("", word).line.is_some());
         let function = rest.split(['(', '+', ' ']).next()?;
-        Some(Frame::new(function, place.unwrap_or_default()))
-            .filter(|_| !function.is_empty() && !function.starts_with("0x"))
+        (!function.is_empty() && !function.starts_with("0x"))
+            .then(|| Frame::new(function, place.unwrap_or_default()))
     } else if let Some(file) = next.split(' ').next().filter(|file| file.contains(".go:")) {
         // main.(*log).append(0xc0)
         Some(Frame::new(line.rsplit_once('(')?.0, file))
     } else if let Some((_, rest)) = line.split_once(": ").filter(|it| it.0.parse::<u32>().is_ok()) {
         // 6: db::apply
         let function = rest.rsplit(" - ").next().filter(|it| it.contains("::"))?;
-        Some(Frame::new(function.trim(), next.strip_prefix("at ").unwrap_or_default()))
+        Some(Frame::new(
+            stacks::source_name(function.trim()),
+            next.strip_prefix("at ").unwrap_or_default(),
+        ))
     } else {
         // ./db(append+0x1c)[0x55d1]
         let (place, _) = line.rsplit_once("[0x").filter(|_| !line.contains(".so"))?;

@@ -1,0 +1,95 @@
+//! Gives a function of Rust one name, whichever compiler has built it. Pure.
+//!
+//! The symbol mangling `v0` names a method `<db::Log<u8>>::append::<&str>`, with one name for each
+//! instance. Users write `db::Log::append`, and findings are grouped and accepted under that name.
+
+/// The name without the brackets around the type of a method, without generic arguments of that type
+/// or of the function, and without the numbers of closures. Names of the legacy mangling stay unchanged.
+pub fn source_name(demangled: &str) -> String {
+    let (mut name, mut rest) = match bracketed(demangled) {
+        Some((owner, rest)) if rest.starts_with("::") => (owner_name(owner), rest),
+        _ => (String::new(), demangled),
+    };
+    while let Some((segment, after)) = rest.split_once("::") {
+        name += segment;
+        rest = match (bracketed(after), after.strip_prefix("{closure#")) {
+            (Some((arguments, after)), _) if !arguments.starts_with("impl ") => after,
+            (_, Some(number)) => {
+                name += "::{{closure}}";
+                number.split_once('}').map_or("", |(_, after)| after)
+            }
+            _ => {
+                name += "::";
+                after
+            }
+        };
+    }
+    name + rest
+}
+
+/// The beginning of a method's name, for the text between its first brackets.
+fn owner_name(owner: &str) -> String {
+    let (mut plain, mut rest) = (String::new(), owner);
+    while let Some(start) = rest.find('<')
+        && let Some((_, after)) = bracketed(&rest[start..])
+    {
+        plain += &rest[..start];
+        rest = after;
+    }
+    plain += rest;
+    if plain.contains(" as ") || plain.starts_with("dyn ") || plain.starts_with("::") {
+        format!("<{owner}>")
+    } else if plain.contains("::") && !plain.starts_with(['[', '*', '&', '(']) {
+        plain
+    } else {
+        // Only the standard library can give methods to a primitive type, such as `[u8]`.
+        format!("core::<impl {owner}>")
+    }
+}
+
+/// Splits `<A<B>>rest` into `A<B>` and `rest`.
+fn bracketed(text: &str) -> Option<(&str, &str)> {
+    let text = text.strip_prefix('<')?;
+    let mut depth = 1;
+    let signs = text.match_indices(['<', '>']);
+    let (end, _) = signs.filter(|(at, _)| !text[..*at].ends_with('-')).find(|(_, sign)| {
+        depth += if *sign == "<" { 1 } else { -1 };
+        depth == 0
+    })?;
+    Some((&text[..end], &text[end + 1..]))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn all_instances_of_a_function_have_the_name_of_its_source_code() {
+        for (demangled, expected) in [
+            ("<db::Log>::append", "db::Log::append"),
+            ("<db::Log<fn(u8) -> db::Id>>::append::<&str>", "db::Log::append"),
+            ("<db::Log<<db::A as db::B>::f::{closure#1}>>::append", "db::Log::append"),
+            ("db::f::<u8>::{closure#0}::{closure#12}", "db::f::{{closure}}::{{closure}}"),
+            ("<db::Log as db::Store>::put::<u8>", "<db::Log as db::Store>::put"),
+            ("<str>::split_at", "core::<impl str>::split_at"),
+            ("<[db::Id]>::sort", "core::<impl [db::Id]>::sort"),
+        ] {
+            assert_eq!(source_name(demangled), expected);
+            assert_eq!(source_name(expected), expected);
+        }
+    }
+
+    #[test]
+    fn legacy_names_and_names_that_were_cut_off_stay_unchanged() {
+        for name in [
+            "db::Log<T>::append::{{closure}}",
+            "db::wal::<impl db::Log>::append",
+            "<db::Log<T> as core::ops::drop::Drop>::drop",
+            "<dyn db::Store>::open",
+            "<db::Log<u8",
+            "db::f::<u8",
+        ] {
+            assert_eq!(source_name(name), name);
+        }
+    }
+}
