@@ -5,6 +5,9 @@ mod hunt;
 
 use clap::{Parser, Subcommand};
 use report::exit_code::Tally;
+// Only examples and benchmarks need these two, and `cargo test` would report them as unused.
+#[cfg(test)]
+use {differential as _, divan as _};
 
 /// Measures Breakwater itself.
 #[derive(Debug, Parser)]

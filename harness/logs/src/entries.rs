@@ -98,6 +98,14 @@ impl Entry {
         self.is_traceback || self.rest.iter().any(|line| is_frame(line))
     }
 
+    /// Whether `line` stands between the braces in which Node.js lists the properties of an error. The
+    /// name of a property, such as `[error]`, is no log level.
+    fn has_property(&self, line: &str) -> bool {
+        let opens = |line: &str| is_frame(line) && line.ends_with('{');
+        let brace = || self.rest.iter().rfind(|it| *it == "}" || opens(it));
+        line.starts_with(' ') && brace().is_some_and(|it| opens(it))
+    }
+
     pub(crate) fn add(&mut self, line: &str) {
         let cause = cause_in(line);
         if line.starts_with(NODE_FOOTER) {
@@ -201,7 +209,8 @@ impl Entries {
                 return None;
             }
             // The message of a cause may have any words.
-            let is_plain = level.is_none() && alarm.is_none() || cause_in(text).is_some();
+            let is_plain = alarm.is_none() && (level.is_none() || open.has_property(text))
+                || cause_in(text).is_some();
             if is_plain && !is_flagged && open.takes(text) {
                 return None;
             }
