@@ -110,6 +110,13 @@ impl DiskScenario<'_> {
         let path = |name: &str| disk.data().join(name);
         symlink("file", path("link")).expect("a link");
         fs::write(path("link"), "text").expect("writes through the link");
+        let long_ago = std::time::UNIX_EPOCH + std::time::Duration::from_hours(1);
+        let times = fs::FileTimes::new().set_modified(long_ago);
+        fs::set_times_nofollow(path("link"), times).expect("sets the time of a link");
+        let modified = |name| path(name).symlink_metadata().and_then(|it| it.modified()).ok();
+        assert!(modified("link") == Some(long_ago) && modified("file") > Some(long_ago));
+        fs::set_times(path("file"), times).expect("sets the time of a file");
+        assert_eq!(modified("file"), Some(long_ago));
         File::open(path("file")).and_then(|file| file.sync_all()).expect("syncs");
         fs::remove_file(path("link")).expect("removes");
         nix::unistd::mkfifo(&path("fifo"), nix::sys::stat::Mode::S_IRWXU).expect("a FIFO");

@@ -91,9 +91,8 @@ impl Filesystem for FileSystem {
         _: bool,
         reply: ReplyAttr,
     ) {
-        let mode = changes.mode.map(|mode| mode.bits().into());
         let owned = self.set_owner(number.0, changes.uid, changes.gid);
-        attr(owned.and_then(|()| self.set_attributes(number.0, mode, changes.size)), reply);
+        attr(owned.and_then(|()| self.set_attributes(number.0, &changes)), reply);
     }
 
     fn mkdir(

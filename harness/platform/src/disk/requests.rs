@@ -1,14 +1,14 @@
 //! The operations behind the FUSE requests, without their replies.
 
 use std::ffi::{OsStr, OsString};
-use std::fs::{File, Metadata};
+use std::fs::{File, FileTimes, Metadata};
 use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt};
 use std::sync::Arc;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use disk::{Inode, SECTOR, Tree};
-use fuser::{FileAttr, FileType, INodeNo, OpenAccMode, OpenFlags, Owner};
+use fuser::{FileAttr, FileType, INodeNo, OpenAccMode, OpenFlags, Owner, SetAttr, TimeOrNow};
 use nix::fcntl::AtFlags;
 use nix::unistd::fchownat;
 
@@ -48,19 +48,28 @@ impl FileSystem {
         Ok((attributes, handle))
     }
 
-    pub(super) fn set_attributes(
-        &self,
-        number: u64,
-        mode: Option<u32>,
-        size: Option<u64>,
-    ) -> io::Result<FileAttr> {
+    pub(super) fn set_attributes(&self, number: u64, changes: &SetAttr) -> io::Result<FileAttr> {
         let mut state = self.0.lock();
         let inode = state.tree.inode(number)?;
-        if let Some(size) = size {
+        if let Some(size) = changes.size {
             state.tree.truncate(&inode, size)?;
         }
-        if let Some(mode) = mode {
-            std::fs::set_permissions(inode.path(), std::fs::Permissions::from_mode(mode))?;
+        if let Some(mode) = changes.mode {
+            std::fs::set_permissions(
+                inode.path(),
+                std::fs::Permissions::from_mode(mode.bits().into()),
+            )?;
+        }
+        if changes.atime.is_some() || changes.mtime.is_some() {
+            let set =
+                |times: FileTimes, time, setter: fn(FileTimes, SystemTime) -> FileTimes| match time
+                {
+                    Some(TimeOrNow::SpecificTime(time)) => setter(times, time),
+                    Some(TimeOrNow::Now) => setter(times, SystemTime::now()),
+                    None => times,
+                };
+            let times = set(FileTimes::new(), changes.atime, FileTimes::set_accessed);
+            std::fs::set_times(inode.path(), set(times, changes.mtime, FileTimes::set_modified))?;
         }
         attributes(number, &inode.metadata()?)
     }
