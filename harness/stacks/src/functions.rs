@@ -11,7 +11,7 @@ use object::{
     Endianness, Object, ObjectSection, ObjectSegment, ObjectSymbol, ReadCache, SymbolKind,
 };
 
-use crate::source_name;
+use crate::rust_names::{source_name, without_trait};
 
 /// The ELF sections with Go's function table: in programs with fixed addresses, and in position-independent ones.
 pub(crate) const GO_SECTIONS: [&str; 2] = [".gopclntab", ".data.rel.ro.gopclntab"];
@@ -69,11 +69,15 @@ impl Function {
 }
 
 /// Whether a name is the wanted one, or ends with it after a module, type or package. The wanted
-/// name may be copied from a backtrace of Rust, as in `<db::Log>::append`.
+/// name of a Rust method may leave out its trait, or be copied from a backtrace, as in `<db::Log>::append`.
 pub fn is_named(name: &str, wanted: &str) -> bool {
-    let as_in_source = || wanted.contains(['<', '#']).then(|| source_name(wanted));
-    let before = name.strip_suffix(wanted).or_else(|| name.strip_suffix(&as_in_source()?));
-    before.is_some_and(|before| before.is_empty() || before.ends_with(['.', ':', '/']))
+    let ends_with = |name: &str, wanted: &str| {
+        let before = name.strip_suffix(wanted);
+        before.is_some_and(|before| before.is_empty() || before.ends_with(['.', ':', '/']))
+    };
+    ends_with(name, wanted)
+        || wanted.contains(['<', '#']) && ends_with(name, &source_name(wanted))
+        || without_trait(name).is_some_and(|name| ends_with(&name, wanted))
 }
 
 /// The package of a function of Go, the first two parts of a path in Rust or C++, or the first word
@@ -279,6 +283,8 @@ mod tests {
             assert!(all.iter().any(|function| function.is_named(wanted)), "{wanted}");
         }
         assert!(!all.iter().any(|function| function.name.starts_with("<str>")));
+        assert!(is_named("<db::Log<std::fs::File> as db::Sink>::put", "Log::put"));
+        assert!(!is_named("<db::Log<std::fs::File> as db::Sink>::put", "File::put"));
     }
 
     #[test]

@@ -27,16 +27,26 @@ pub fn source_name(demangled: &str) -> String {
     name + rest
 }
 
-/// The beginning of a method's name, for the text between its first brackets.
-fn owner_name(owner: &str) -> String {
-    let (mut plain, mut rest) = (String::new(), owner);
+/// The name `db::Log::put` for the method of a trait `<db::Log<u8> as db::Sink>::put`.
+pub(crate) fn without_trait(name: &str) -> Option<String> {
+    let (owner, method) = bracketed(name)?;
+    Some(without_arguments(owner).split_once(" as ")?.0.to_owned() + method)
+}
+
+fn without_arguments(text: &str) -> String {
+    let (mut plain, mut rest) = (String::new(), text);
     while let Some(start) = rest.find('<')
         && let Some((_, after)) = bracketed(&rest[start..])
     {
         plain += &rest[..start];
         rest = after;
     }
-    plain += rest;
+    plain + rest
+}
+
+/// The beginning of a method's name, for the text between its first brackets.
+fn owner_name(owner: &str) -> String {
+    let plain = without_arguments(owner);
     if plain.contains(" as ") || plain.starts_with("dyn ") || plain.starts_with("::") {
         format!("<{owner}>")
     } else if plain.contains("::") && !plain.starts_with(['[', '*', '&', '(']) {

@@ -99,8 +99,12 @@ impl FunctionCoverage {
 
     /// Whether the function or module with this name is the system's own code, and not that of a library.
     pub(super) fn is_own(&self, name: &str) -> bool {
-        let module = functions::module(name);
-        self.own_code.is_empty() || self.own_code.iter().any(|it| module.starts_with(it))
+        let names = [name, functions::module(name)];
+        // `db::` also means the root module `db`.
+        let is_in = |own: &String| {
+            names.iter().any(|it| it.starts_with(own) || *it == own.trim_end_matches([':', '/']))
+        };
+        self.own_code.is_empty() || self.own_code.iter().any(is_in)
     }
 
     /// The coverage of the system's own code, such as `1,100 of 2,427 reached`. `None` if no executable has known
@@ -215,5 +219,10 @@ pub(super) mod tests {
         coverage.own_code = vec!["wal".to_owned()];
         assert!(coverage.listing().ends_with("wal.save\nnever\tlease.grant\n"));
         assert_eq!(coverage.totals_text().unwrap(), "3 of 4 reached");
+        coverage.own_code = vec!["my_db::".to_owned()];
+        for name in ["my_db", "my_db::main", "<my_db::Log<u8> as my_db::Sink>::put"] {
+            assert!(coverage.is_own(name), "{name}");
+        }
+        assert!(!coverage.is_own("my_db_client::main"));
     }
 }

@@ -141,11 +141,11 @@ impl Breakpoints {
             search.found.insert(id, name.to_owned());
             return exact;
         }
-        let last_part = name.rsplit(['.', ':']).next().unwrap_or(name).to_lowercase();
+        let last_part = |name: &str| name.rsplit(['.', ':']).next().unwrap_or(name).to_lowercase();
+        let wanted = last_part(name);
         let mut read = |file: &str| {
             let all = functions::read(file.as_ref()).unwrap_or_default();
-            let similar =
-                all.iter().filter(|function| function.name.to_lowercase().contains(&last_part));
+            let similar = all.iter().filter(|function| last_part(&function.name).contains(&wanted));
             search.similar.extend(similar.take(NAMES_MAX).map(|function| function.name.clone()));
             let named: Vec<_> =
                 all.into_iter().filter(|function| function.is_named(name)).collect();
