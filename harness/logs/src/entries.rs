@@ -18,7 +18,7 @@ const LINE_MAX: usize = 1_000;
 /// Maximum number of message lines between an error and its stack trace.
 const MESSAGE_LINES_MAX: usize = 30;
 /// The beginnings of the lines of a report that are not indented.
-const HEADINGS: [&str; 13] = [
+const HEADINGS: [&str; 14] = [
     "Caused by:",
     "stack backtrace:",
     "Stack backtrace:",
@@ -30,6 +30,7 @@ const HEADINGS: [&str; 13] = [
     "exit status ",
     "Emitted '",
     "(Use `node",
+    "----- JavaScript stack trace",
     NODE_FOOTER,
     "}",
 ];
@@ -252,11 +253,22 @@ fn is_error(line: &str) -> bool {
     ["Error", "Exception"].iter().any(|end| class_of(line).ends_with(end))
 }
 
+/// The function and the place in a frame of an abort of Node.js: `1: append (/db/log.js:4:9)`, or `2: /db/a.js:1:2`.
+pub fn frame_of_abort(line: &str) -> Option<&str> {
+    let (number, frame) = line.split_once(": ").filter(|(_, frame)| frame.contains('/'))?;
+    let mut place = frame.trim_suffix(')').rsplit(':');
+    [Some(number), place.next(), place.next()]
+        .iter()
+        .all(|it| it.is_some_and(|it| it.parse::<u32>().is_ok()))
+        .then_some(frame)
+}
+
 /// Matches the frames of Java, Node.js, Rust, Go, sanitizers and glibc's `backtrace_symbols`.
 fn is_frame(line: &str) -> bool {
     let text = line.trim_start();
     let is_numbered = text.strip_prefix('#').is_some_and(|it| it.starts_with(char::is_numeric));
     text.len() < line.len() && (text.starts_with("at ") || text.contains(".go:"))
         || is_numbered
+        || frame_of_abort(line).is_some()
         || line.ends_with(']') && (line.contains(")[0x") || line.contains(") [0x"))
 }

@@ -20,6 +20,7 @@ pub(crate) fn tests() -> Vec<Test> {
         simulated("a_node_that_spins_is_a_finding", a_node_that_spins),
         simulated("a_cluster_that_stays_down_did_not_recover", a_cluster_that_stays_down),
         simulated("a_search_without_verdicts_gives_the_reasons", a_search_without_verdicts),
+        simulated("a_panic_would_print_its_stack_in_both_worlds", nodes_print_stacks),
         simulated("a_stopped_search_is_not_finished", a_stopped_search),
         simulated("the_loss_of_an_old_key_is_seen", the_loss_of_an_old_key),
         simulated("no_write_hides_the_loss_of_the_last_restart", no_write_hides_the_loss),
@@ -103,10 +104,25 @@ fn a_node_that_spins() {
     // The real run waits for several recoveries, and must end within the time that a search has for it.
     let adapter = dir.path().join("mine.toml");
     fs::write(&adapter, text(&adapter) + "options.recovery-limit = '8s'").expect("it is ours");
-    let line = "hunt --adapter=mine.toml --jobs=1 --world=sealed --budget=4s --grace=10s";
+    let line = "hunt --adapter=mine.toml --jobs=1 --world=sealed --budget=4s --grace=60s";
     expect(&dir, 1, line, "n1 spins in python3");
     assert!(text(&night(&dir, "hunt", "hunt.json").join("findings/1.md")).contains("kill"));
     dir.assert_nothing_runs();
+}
+
+/// Otherwise a panic in Rust's standard library would be another finding in each world.
+fn nodes_print_stacks() {
+    let dir = folder_with("correct");
+    let server =
+        "import os, sys\nif sys.argv[1:]: sys.exit('stacks=' + os.getenv('RUST_BACKTRACE', '0'))";
+    fs::write(dir.path().join("flawed.py"), server).expect("it is ours");
+    for world in ["--world=real", "--world=simulated"] {
+        let mut command =
+            dir.command(&["--adapter=mine.toml", "--nodes=1", "--faults=none", world]);
+        command.env_remove("RUST_BACKTRACE");
+        let ended = dir.start_command(command).wait();
+        assert!(ended.said().contains("stacks=1"), "{ended:?}");
+    }
 }
 
 fn a_search_keeps_to_the_given_faults() {

@@ -50,7 +50,7 @@ pub fn enter_platform(options: &ResolvedRun) -> anyhow::Result<ChosenPlatform> {
         let why = "external: the nodes are not run by the harness".to_owned();
         return Ok(ChosenPlatform { platform, why, namespaces: None });
     }
-    inherited::remove_proxies();
+    inherited::prepare_environment();
     let capabilities = platform::probe()?;
     let chosen = platform::choose(options.spec.platform, options.spec.fabric, &capabilities)?;
     let sets_clocks = options.has_requirement(Requirement::Clock)

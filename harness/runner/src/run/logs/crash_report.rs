@@ -38,6 +38,9 @@ const OF_RUNTIMES: [&str; 19] = [
     "Expected values to be",
 ];
 
+/// The first line of an abort of Node.js, which has no message.
+const NODE_ABORT: &str = "----- Native stack trace -----";
+
 /// The failure that `entry` reports. `deed` begins its sentence after the node, such as `logged`, and
 /// `project` is the folder of the adapter file.
 pub(super) fn failure(entry: &Entry, node: NodeId, deed: &str, project: &Path) -> Failure {
@@ -47,7 +50,8 @@ pub(super) fn failure(entry: &Entry, node: NodeId, deed: &str, project: &Path) -
         Some(found) => found,
         None => {
             let (cause, frame) = root_cause(&entry.rest);
-            let message = exception_in(&first).to_owned();
+            let message =
+                if first == NODE_ABORT { "aborted" } else { exception_in(&first) }.to_owned();
             (cause.iter().fold(message, |it, cause| format!("{it} {}", short(cause))), cause, frame)
         }
     };

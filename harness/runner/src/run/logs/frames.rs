@@ -95,7 +95,9 @@ fn parse<'a>(line: &'a str, next: &'a str) -> Option<Frame<'a>> {
             file,
             line: number.trim_end_matches(',').parse().ok(),
         })
-    } else if let Some(rest) = line.strip_prefix("at ") {
+    } else if let Some(rest) =
+        line.strip_prefix("at ").or_else(|| logs::entries::frame_of_abort(line))
+    {
         // at java.base/org.db.Log.append(Log.java:12), or at async Log.append (/db/log.js:4:9)
         let (function, place) = rest.rsplit_once('(').unwrap_or(("", rest));
         let function = function.trim_start_matches("async ").split(" [as ").next()?;

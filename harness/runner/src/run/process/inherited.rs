@@ -12,8 +12,17 @@ use crate::run::RunSpec;
 const PROXY_VARIABLES: [&str; 6] =
     ["all_proxy", "ftp_proxy", "grpc_proxy", "http_proxy", "https_proxy", "no_proxy"];
 
-/// Must be called while the process has one thread.
-pub(in crate::run) fn remove_proxies() {
+/// Makes programs in Rust print a stack at a panic, which names the caller if the standard library panics. Ordinary
+/// errors capture no stack, because that is slow.
+pub(in crate::run) const BACKTRACES: [(&str, &str); 2] =
+    [("RUST_BACKTRACE", "1"), ("RUST_LIB_BACKTRACE", "0")];
+
+/// Sets up the variables that the programs of a run inherit. Must be called while the process has one thread.
+pub(in crate::run) fn prepare_environment() {
+    for (name, value) in BACKTRACES.into_iter().filter(|(name, _)| env::var_os(name).is_none()) {
+        // SAFETY: no other thread can read the environment.
+        unsafe { env::set_var(name, value) };
+    }
     for (name, _) in env::vars_os() {
         if PROXY_VARIABLES.iter().any(|proxy| name.eq_ignore_ascii_case(proxy)) {
             // SAFETY: no other thread can read the environment.

@@ -396,6 +396,9 @@ fn environment(folders: &str, adapter_file: &Adapter) -> Vec<(OsString, OsString
         ("TMPDIR".into(), tracer::TEMPORARY.into()),
         ("LANG".into(), "C.UTF-8".into()),
     ];
+    variables.extend(
+        run::process::inherited::BACKTRACES.map(|(name, value)| (name.into(), value.into())),
+    );
     variables
         .extend(command_line::embedding_env_var().map(|(name, value)| (name.into(), value.into())));
     if adapter_file.translation().is_some() {
