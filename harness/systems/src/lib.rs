@@ -43,8 +43,8 @@ pub mod seed;
 pub mod service;
 mod settings;
 pub mod setup;
-#[cfg(feature = "store")]
 pub mod start_script;
+#[cfg(feature = "store")]
 mod store;
 mod traits;
 mod watching;
