@@ -20,6 +20,7 @@ pub use shards::{
     ShardReply, ShardStep,
 };
 pub use version::COMMAND_VERSION;
+pub(crate) use version::READ_LIMIT_VERSION;
 
 /// Version of the encoding in log entries.
 pub(crate) const COMMAND_FORMAT: u32 = 1;
@@ -46,6 +47,10 @@ pub struct LogCommand {
     /// The lowest [`COMMAND_VERSION`] that understands the whole command. The leader fills it in.
     #[prost(uint32, tag = "16")]
     pub needs: u32,
+    /// For a transaction: the limit for the bytes that its comparisons read, and for those that its
+    /// steps read; 0 for none. Needs command version 4.
+    #[prost(uint64, tag = "19")]
+    pub read_bytes_max: u64,
 }
 
 /// The operation on the state.
@@ -223,6 +228,18 @@ pub enum TxnStep {
     Append(Append),
 }
 
+impl TxnStep {
+    /// The key that the step reads, and possibly changes.
+    pub fn key(&self) -> &Bytes {
+        match self {
+            TxnStep::Get(key)
+            | TxnStep::Put(Put { key, .. })
+            | TxnStep::Delete(Delete { key })
+            | TxnStep::Append(Append { key, .. }) => key,
+        }
+    }
+}
+
 /// The value of a key, with its revision, version and lease.
 #[derive(Clone, PartialEq, Eq, Hash, Message)]
 pub struct Versioned {
@@ -261,6 +278,11 @@ pub struct Outcome {
     /// Whether the outcome was too large to store in the session, so that a retry gets it without the values read.
     #[prost(bool, tag = "6")]
     pub is_cut: bool,
+    /// With [`OutcomeKind::ValueTooLong`]: the [`LogCommand::read_bytes_max`] that a transaction
+    /// exceeded; 0 if one value was too long. This is not a kind of its own, because sessions move
+    /// between groups, and an older replica would take an unknown kind for [`OutcomeKind::Done`].
+    #[prost(uint64, tag = "7")]
+    pub exceeded_read_bytes: u64,
 }
 
 impl Outcome {
@@ -294,7 +316,7 @@ pub enum OutcomeKind {
     StaleSequence = 3,
     /// The lease does not exist. Nothing was changed.
     LeaseNotFound = 4,
-    /// A value would exceed the size limit. Nothing was changed.
+    /// A value, or all that a transaction reads, would exceed its size limit. Nothing was changed.
     ValueTooLong = 5,
     /// The key belongs to another group. Nothing was changed.
     WrongGroup = 6,
@@ -338,6 +360,7 @@ impl LogCommand {
             command: Some(command),
             session_limits: None,
             needs: 0,
+            read_bytes_max: 0,
         }
     }
 

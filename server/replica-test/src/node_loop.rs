@@ -218,7 +218,7 @@ impl World {
             self.must_hold(result);
         }
         match applied {
-            Ok(Applied { entries, leases, events: _ }) => {
+            Ok(Applied { entries, leases, .. }) => {
                 self.see_state(at, &leases);
                 self.trace.record_event(self.now, format_args!("{at} applied {last}"));
                 self.step(at, Input::Applied { index: last, entries, leases });

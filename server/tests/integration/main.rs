@@ -33,6 +33,7 @@ mod hostile;
 mod http;
 #[cfg(feature = "rocksdb")]
 mod identity;
+mod large_entries;
 mod load;
 mod loopback;
 mod lost_data;

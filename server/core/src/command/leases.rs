@@ -3,6 +3,31 @@
 use bytes::Bytes;
 use prost::Message;
 
+use super::{Command, TxnStep};
+
+impl Command {
+    /// Whether the command can attach a key or a lock to a lease for which `is_chosen` holds.
+    pub(crate) fn attaches_to(&self, is_chosen: impl Fn(u64) -> bool) -> bool {
+        match self {
+            Command::Put(put) => is_chosen(put.lease),
+            Command::Lock(lock) => is_chosen(lock.lease),
+            Command::Txn(txn) => txn.then.iter().chain(&txn.otherwise).any(
+                |operation| matches!(&operation.step, Some(TxnStep::Put(put)) if is_chosen(put.lease)),
+            ),
+            Command::OpenSession(_)
+            | Command::KeepSession(_)
+            | Command::CloseSession(_)
+            | Command::Delete(_)
+            | Command::CompareAndSet(_)
+            | Command::Append(_)
+            | Command::GrantLease(_)
+            | Command::RevokeLease(_)
+            | Command::Unlock(_)
+            | Command::Shards(_) => false,
+        }
+    }
+}
+
 /// See [`super::Command::GrantLease`].
 #[derive(Clone, PartialEq, Eq, Hash, Message)]
 pub struct GrantLease {

@@ -13,12 +13,19 @@ use super::{Command, LogCommand, ShardCommand, ShardStep};
 /// - 0: everything up to [`Command::Shards`];
 /// - 1: [`Command::KeepSession`], [`Command::CloseSession`];
 /// - 2: silent sessions are expired before all others;
-/// - 3: no new command, but the node refuses a log or a state without an identity (`cluster_id.rs`).
-pub const COMMAND_VERSION: u32 = 3;
+/// - 3: no new command, but the node refuses a log or a state without an identity (`cluster_id.rs`);
+/// - 4: [`LogCommand::read_bytes_max`].
+pub const COMMAND_VERSION: u32 = 4;
+
+/// The command version from which replicas enforce [`LogCommand::read_bytes_max`].
+pub(crate) const READ_LIMIT_VERSION: u32 = 4;
 
 impl LogCommand {
     /// The lowest [`COMMAND_VERSION`] that understands the whole command.
     pub fn version(&self) -> u32 {
+        if self.read_bytes_max != 0 {
+            return READ_LIMIT_VERSION;
+        }
         if self.session_limits.is_some_and(|limits| limits.is_silent_first()) {
             return SILENT_FIRST_VERSION;
         }

@@ -347,6 +347,13 @@ impl Replica {
             && command.needs > self.versions.common_version(&self.engine)
         {
             Rejection::NotUnderstood
+        } else if self.engine.is_leader()
+            && command
+                .command
+                .as_ref()
+                .is_some_and(|it| it.attaches_to(|id| self.leases.is_full(id)))
+        {
+            Rejection::LeaseFull
         } else {
             match self.engine.propose(command.encode_entry()) {
                 Ok((index, term)) => {

@@ -173,6 +173,21 @@ pub enum Rejection {
     /// The lease has ended, is about to end, or never existed.
     #[error("the lease does not exist")]
     LeaseNotFound,
+    /// The command would add a key or a lock to a lease that has reached its size limit.
+    #[error(
+        "the names of the lease's keys and locks have reached their limit\n\
+         hint: use another lease, or delete keys of this one"
+    )]
+    LeaseFull,
+    /// The transaction would read more than its limit allows.
+    #[error(
+        "the transaction would read more than {max} bytes\n\
+         hint: split it into transactions with fewer large values"
+    )]
+    ReadsTooMuch {
+        /// The limit.
+        max: u64,
+    },
     /// The change of members was refused.
     #[error(transparent)]
     Members(#[from] MemberError),
@@ -193,6 +208,8 @@ impl Rejection {
             | Rejection::AtLimit { .. }
             | Rejection::Overwritten
             | Rejection::LeaseNotFound
+            | Rejection::LeaseFull
+            | Rejection::ReadsTooMuch { .. }
             | Rejection::NotUnderstood
             | Rejection::Members(_)
             | Rejection::Transfer(_)

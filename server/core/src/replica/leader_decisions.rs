@@ -4,7 +4,7 @@
 
 use super::core::Replica;
 use super::leases::ttl_in_ticks;
-use crate::command::{Command, LogCommand};
+use crate::command::{Command, LogCommand, READ_LIMIT_VERSION};
 
 impl Replica {
     /// Records the number of open sessions. Until the first call, the replica assumes that they are near the limit.
@@ -18,6 +18,12 @@ impl Replica {
         // Far from the limit no session is expired, and the entry needs no newer version.
         if command.session_limits.is_some() && self.session_expiry.is_near_limit {
             command.expire_silent_sessions_first(self.versions.common_version(&self.engine));
+        }
+        // A member that ignored the limit would perform a transaction that the others refuse.
+        if command.read_bytes_max != 0
+            && self.versions.common_version(&self.engine) < READ_LIMIT_VERSION
+        {
+            command.read_bytes_max = 0;
         }
         command.needs = command.version();
         if let Some(Command::GrantLease(grant)) = &mut command.command

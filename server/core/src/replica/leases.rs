@@ -47,6 +47,8 @@ struct Lease {
     due: u64,
     /// The term in which this replica proposed the last revocation.
     revoked_in: Option<Term>,
+    /// Has the lease reached its size limit?
+    is_full: bool,
 }
 
 /// All leases that exist.
@@ -74,14 +76,22 @@ impl Leases {
         self.leases.len()
     }
 
-    /// Updates the leases after entries that granted or ended some.
+    /// Whether a lease has reached its size limit, as of the last applied entry.
+    pub(super) fn is_full(&self, id: u64) -> bool {
+        self.leases.get(&id).is_some_and(|lease| lease.is_full)
+    }
+
+    /// Updates the leases after entries that granted, resized or ended some.
     pub(super) fn on_applied(&mut self, changes: &[LeaseChange], ticks: u64) {
         for change in changes {
             match *change {
                 LeaseChange::Granted { id, ttl_ms } => {
-                    let lease = Lease { ttl_ms, due: u64::MAX, revoked_in: None };
+                    let lease = Lease { ttl_ms, due: u64::MAX, revoked_in: None, is_full: false };
                     self.leases.insert(id, lease);
                     self.restart(id, ticks);
+                }
+                LeaseChange::Resized { id, is_full } => {
+                    self.leases.entry(id).and_modify(|lease| lease.is_full = is_full);
                 }
                 LeaseChange::Ended { id } => {
                     if let Some(lease) = self.leases.remove(&id) {
@@ -153,7 +163,7 @@ impl Leases {
         (self.leads, self.leases.len()).hash(hasher);
         for (id, lease) in &self.leases {
             let due = self.leads.map(|_| lease.due.saturating_sub(ticks));
-            (id, lease.ttl_ms, due, lease.revoked_in).hash(hasher);
+            (id, lease.ttl_ms, due, lease.revoked_in, lease.is_full).hash(hasher);
         }
     }
 }

@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use prost::Message as _;
-
+use super::lease_sizes::LeaseSizes;
 use super::locks;
 use super::overlay::Overlay;
 use super::query::{ChangeEvent, LeaseChange, LeaseStatus, Query, QueryReply};
@@ -58,11 +57,14 @@ pub enum StateMachineError {
 pub struct Applied {
     /// The answers of the commands, in log order.
     pub entries: Vec<AppliedEntry>,
-    /// Leases that began and ended, in log order.
+    /// Changes of leases, in log order.
     pub leases: Vec<LeaseChange>,
     /// Keys that changed, in log order, and in the order of keys within an entry. Empty unless
     /// [`StateMachine::report_events`] was called.
     pub events: Vec<ChangeEvent>,
+    /// Did the batch reach [its limit](StateMachine::limit_batches)? The entries after the last
+    /// applied one must then be given again.
+    pub is_at_limit: bool,
 }
 
 /// The deterministic state machine over a store.
@@ -70,8 +72,9 @@ pub struct Applied {
 pub struct StateMachine<S> {
     store: S,
     sessions: SessionTable,
+    lease_sizes: LeaseSizes,
     reports_events: bool,
-    outcome_bytes_max: usize,
+    batch_bytes_max: usize,
 }
 
 impl<S: SnapshotStore> StateMachine<S> {
@@ -104,7 +107,14 @@ impl<S: StateStore> StateMachine<S> {
     /// Opens the state machine on what its store holds.
     pub fn new(store: S, _config: StateMachineConfig) -> Result<Self, StateMachineError> {
         let sessions = SessionTable::of(&store)?;
-        Ok(StateMachine { store, sessions, reports_events: false, outcome_bytes_max: usize::MAX })
+        let lease_sizes = LeaseSizes::of(&store)?;
+        Ok(StateMachine {
+            store,
+            sessions,
+            lease_sizes,
+            reports_events: false,
+            batch_bytes_max: usize::MAX,
+        })
     }
 
     /// Switches to the state that `install` puts into the store.
@@ -114,6 +124,7 @@ impl<S: StateStore> StateMachine<S> {
     ) -> Result<(), StateMachineError> {
         install(&mut self.store)?;
         self.sessions = SessionTable::of(&self.store)?;
+        self.lease_sizes = LeaseSizes::of(&self.store)?;
         Ok(())
     }
 
@@ -122,9 +133,10 @@ impl<S: StateStore> StateMachine<S> {
         self.reports_events = true;
     }
 
-    /// From now on, [`Self::apply`] stops after the entry with which its outcomes reach this size.
-    pub fn limit_outcomes(&mut self, bytes_max: usize) {
-        self.outcome_bytes_max = bytes_max;
+    /// From now on, [`Self::apply`] stops after the entry with which the records that the batch has read
+    /// or changed reach this size.
+    pub fn limit_batches(&mut self, bytes_max: usize) {
+        self.batch_bytes_max = bytes_max;
     }
 
     /// The last applied entry.
@@ -142,11 +154,33 @@ impl<S: StateStore> StateMachine<S> {
         self.store.sharding()
     }
 
-    /// All living leases, by id, each as if it had just been granted.
+    /// All living leases, by id, each as if it had just been granted and filled.
     pub fn living_leases(&self) -> Result<Vec<LeaseChange>, StateMachineError> {
-        let granted =
-            |(id, lease): (u64, super::Lease)| LeaseChange::Granted { id, ttl_ms: lease.ttl_ms() };
-        Ok(self.store.leases()?.into_iter().map(granted).collect())
+        let mut changes = Vec::new();
+        for (id, lease) in self.store.leases()? {
+            changes.push(LeaseChange::Granted { id, ttl_ms: lease.ttl_ms() });
+            if self.lease_sizes.is_full(id) {
+                changes.push(LeaseChange::Resized { id, is_full: true });
+            }
+        }
+        Ok(changes)
+    }
+
+    /// Whether the command would exceed its [`LogCommand::read_bytes_max`] as the next entry. A
+    /// retry does not, because it gets the stored answer of its first attempt.
+    pub fn reads_too_much(&self, command: &LogCommand) -> Result<bool, StateMachineError> {
+        let Some(Command::Txn(txn)) = &command.command else { return Ok(false) };
+        let overlay = Overlay::new(&self.store, false);
+        if command.session != 0
+            && !matches!(
+                self.sessions.admit(&overlay, command.session, command.sequence)?,
+                Verdict::New
+            )
+        {
+            return Ok(false);
+        }
+        let (outcome, _) = txn::stage(&overlay, txn.clone(), command.read_bytes_max)?;
+        Ok(outcome.exceeded_read_bytes != 0)
     }
 
     /// The value of a key.
@@ -217,8 +251,8 @@ impl<S: StateStore> StateMachine<S> {
     ///
     /// After an error the state machine must not be used any more.
     pub fn apply(&mut self, entries: &[CommittedEntry]) -> Result<Applied, StateMachineError> {
-        let StateMachine { store, sessions, reports_events, outcome_bytes_max } = self;
-        let mut outcome_bytes = 0;
+        let StateMachine { store, sessions, lease_sizes, reports_events, batch_bytes_max } = self;
+        let mut is_at_limit = false;
         let mut overlay = Overlay::new(store, *reports_events);
         let mut applied = Vec::with_capacity(entries.len());
         for entry in entries {
@@ -229,9 +263,10 @@ impl<S: StateStore> StateMachine<S> {
             let command = LogCommand::decode_entry(entry.data.clone())
                 .map_err(|source| StateMachineError::Command { index: entry.index, source })?;
             let outcome = apply_one(&mut overlay, sessions, command)?;
-            outcome_bytes += outcome.encoded_len();
+            overlay.resize_leases(lease_sizes);
             applied.push(AppliedEntry { index: entry.index, term: entry.term, outcome });
-            if outcome_bytes >= *outcome_bytes_max {
+            is_at_limit = overlay.touched_bytes() >= *batch_bytes_max;
+            if is_at_limit {
                 break;
             }
         }
@@ -239,7 +274,7 @@ impl<S: StateStore> StateMachine<S> {
         if !entries.is_empty() {
             store.write(changes)?;
         }
-        Ok(Applied { entries: applied, leases, events })
+        Ok(Applied { entries: applied, leases, events, is_at_limit })
     }
 }
 
@@ -282,7 +317,8 @@ fn apply_one<S: StateStore>(
     sessions: &mut SessionTable,
     log_command: LogCommand,
 ) -> Result<Outcome, StateStoreError> {
-    let LogCommand { session: id, sequence, command, session_limits, .. } = log_command;
+    let LogCommand { session: id, sequence, command, session_limits, read_bytes_max, .. } =
+        log_command;
     let limits = session_limits.unwrap_or_default();
     let command = command.expect("decoding refuses an entry without a command");
     let is_elsewhere = shards::is_elsewhere(overlay.sharding(), &command);
@@ -290,7 +326,7 @@ fn apply_one<S: StateStore>(
         if is_elsewhere {
             return Ok(overlay.outcome(OutcomeKind::WrongGroup));
         }
-        return execute(overlay, sessions, limits, command);
+        return execute(overlay, sessions, limits, read_bytes_max, command);
     }
     match sessions.admit(overlay, id, sequence)? {
         Verdict::Refused(kind) => Ok(overlay.outcome(kind)),
@@ -301,7 +337,7 @@ fn apply_one<S: StateStore>(
         // Not remembered: the write may be sent to the right group.
         Verdict::New if is_elsewhere => Ok(overlay.outcome(OutcomeKind::WrongGroup)),
         Verdict::New => {
-            let outcome = execute(overlay, sessions, limits, command)?;
+            let outcome = execute(overlay, sessions, limits, read_bytes_max, command)?;
             sessions.store_outcome(overlay, id, sequence, &outcome)?;
             Ok(outcome)
         }
@@ -312,6 +348,7 @@ fn execute<S: StateStore>(
     overlay: &mut Overlay<'_, S>,
     sessions: &mut SessionTable,
     limits: SessionLimits,
+    read_bytes_max: u64,
     command: Command,
 ) -> Result<Outcome, StateStoreError> {
     match command {
@@ -333,7 +370,7 @@ fn execute<S: StateStore>(
         Command::Delete(delete) => keys::delete(overlay, delete),
         Command::CompareAndSet(cas) => keys::compare_and_set(overlay, cas),
         Command::Append(append) => keys::append(overlay, append),
-        Command::Txn(txn) => txn::perform(overlay, txn),
+        Command::Txn(txn) => txn::perform(overlay, txn, read_bytes_max),
         Command::GrantLease(grant) => Ok(leases::grant(overlay, grant)),
         Command::RevokeLease(revoke) => leases::revoke(overlay, revoke),
         Command::Lock(lock) => locks::lock(overlay, lock),

@@ -159,11 +159,12 @@ fn change<K: Ord, V>(present: &mut BTreeMap<K, V>, changes: BTreeMap<K, Option<V
 }
 
 fn attach(present: &mut BTreeSet<(u64, Bytes)>, changes: BTreeMap<(u64, Bytes), bool>) {
-    for (pair, attached) in changes {
+    for ((lease, name), attached) in changes {
         if attached {
-            present.insert(pair);
+            // A copy, for the same reason as in `set`.
+            present.insert((lease, Bytes::copy_from_slice(&name)));
         } else {
-            present.remove(&pair);
+            present.remove(&(lease, name));
         }
     }
 }

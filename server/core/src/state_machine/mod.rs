@@ -14,11 +14,15 @@
 //! Invariants:
 //! - several entries are written to the store at once, and neither the state nor the outcomes
 //!   depend on how the entries are grouped;
-//! - data in memory (the table of sessions) can be rebuilt from the store alone;
+//! - data in memory (the table of sessions, the sizes of leases) can be rebuilt from the store alone;
 //! - a command takes effect completely or not at all, and all its changes have one revision: its
 //!   log index, plus a constant offset in a group that got keys of other groups;
 //! - a key is served by one group at a time. A group neither writes nor reads keys that it does not
-//!   own.
+//!   own;
+//! - the memory for a batch is bounded, although a short entry can name much data. A command on one
+//!   key touches one value, and the steps of a migration only what their entries contain. `txn`,
+//!   `leases`, `lease_sizes` and `answers` have the limits of the other commands, and a batch ends
+//!   when its entries together have touched enough ([`StateMachine::limit_batches`]).
 //!
 //! RocksDB and memory differ only in where the bytes are kept. So the simulated store and the
 //! production store cannot differ in sessions, leases or transactions.
@@ -29,6 +33,7 @@
 mod answers;
 mod census;
 mod keys;
+mod lease_sizes;
 mod leases;
 mod locks;
 mod machine;
@@ -51,6 +56,7 @@ mod store;
 mod stores;
 mod txn;
 
+pub use lease_sizes::LEASE_BYTES_MAX;
 pub use machine::{AnyStateMachine, Applied, StateMachine, StateMachineConfig, StateMachineError};
 pub use memory::MemoryStateStore;
 pub use query::{ChangeEvent, KeyRange, LeaseChange, LeaseStatus, Query, QueryReply};
@@ -66,6 +72,7 @@ pub use size::{Compacted, CompactionWork, StateSize};
 pub use snapshots::{SnapshotStore, SnapshotWork};
 pub use store::{Changes, Lease, Page, Session, SessionHead, StateStore, StateStoreError};
 pub use stores::{MemoryStateStores, StateStores, WithSnapshotRetention};
+pub use txn::txn_read_bytes;
 
 #[cfg(test)]
 mod machine_tests;

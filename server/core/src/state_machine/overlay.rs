@@ -1,12 +1,15 @@
 //! The state while several entries are applied: the store, and on top of it the changes of the
 //! previous entries.
 
+use std::cell::Cell;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use prost::Message as _;
 
 use super::StateMachineError;
+use super::lease_sizes::{LeaseSizes, attached_bytes};
 use super::query::{ChangeEvent, LeaseChange};
 use super::store::{Changes, Lease, Session, StateStore, StateStoreError};
 use crate::command::{LockHolder, Outcome, OutcomeKind, Versioned};
@@ -16,6 +19,8 @@ use crate::shard::Sharding;
 
 /// One in this many entries reads each key again that it changes, to check the value that it has assumed.
 const SAMPLED_ENTRIES: u64 = 16;
+/// Memory of a changed record besides its key and its value, roughly.
+const RECORD_BYTES: usize = 256;
 
 /// The state as the current entry sees it: the store plus the changes not yet written. Every change goes through here,
 /// so that indexes and events always agree with the state.
@@ -25,6 +30,10 @@ pub(super) struct Overlay<'s, S> {
     leases: Vec<LeaseChange>,
     /// The change events so far; `None` if no watch needs them.
     events: Option<Vec<ChangeEvent>>,
+    /// The change in the size of each lease since the last [`Self::resize_leases`].
+    lease_growth: BTreeMap<u64, i64>,
+    /// Size of the records that were read or changed so far.
+    touched_bytes: Cell<usize>,
 }
 
 /// The changes of several steps in one entry, which are performed together or not at all.
@@ -44,6 +53,8 @@ impl<'s, S: StateStore> Overlay<'s, S> {
             store,
             leases: Vec::new(),
             events: reports_events.then(Vec::new),
+            lease_growth: BTreeMap::new(),
+            touched_bytes: Cell::new(0),
         }
     }
 
@@ -63,6 +74,23 @@ impl<'s, S: StateStore> Overlay<'s, S> {
     /// The changes to the store, the leases that began and ended, and the events.
     pub(super) fn finish(self) -> (Changes, Vec<LeaseChange>, Vec<ChangeEvent>) {
         (self.changes, self.leases, self.events.unwrap_or_default())
+    }
+
+    /// Size of the records that the entries have read or changed. It bounds their changes, their
+    /// events and their outcomes.
+    pub(super) fn touched_bytes(&self) -> usize {
+        self.touched_bytes.get()
+    }
+
+    fn touch(&self, bytes: usize) {
+        self.touched_bytes.update(|touched| touched + bytes);
+    }
+
+    /// Adds to `sizes` what the entry has attached to leases and detached from them.
+    pub(super) fn resize_leases(&mut self, sizes: &mut LeaseSizes) {
+        for (id, growth) in std::mem::take(&mut self.lease_growth) {
+            self.leases.extend(sizes.grow(id, growth));
+        }
     }
 
     /// The revision of what the entry changes.
@@ -88,10 +116,12 @@ impl<'s, S: StateStore> Overlay<'s, S> {
 
     /// The value of a key.
     pub(super) fn value_of(&self, key: &Bytes) -> Result<Option<Versioned>, StateStoreError> {
-        match self.changes.keys.get(key) {
-            Some(changed) => Ok(changed.clone()),
-            None => self.store.get(key),
-        }
+        let held = match self.changes.keys.get(key) {
+            Some(changed) => changed.clone(),
+            None => self.store.get(key)?,
+        };
+        self.touch(held.as_ref().map_or(0, |held| held.value.len()));
+        Ok(held)
     }
 
     /// The record of a key after `value` is written to it.
@@ -131,14 +161,44 @@ impl<'s, S: StateStore> Overlay<'s, S> {
         let lease_before = before.map_or(0, |before| before.lease);
         let lease_now = now.as_ref().map_or(0, |now| now.lease);
         if lease_before != lease_now {
-            let attached = &mut self.changes.lease_keys;
             if lease_before != 0 {
-                attached.insert((lease_before, key.clone()), false);
+                self.attach_key(lease_before, key.clone(), false);
             }
             if lease_now != 0 {
-                attached.insert((lease_now, key.clone()), true);
+                self.attach_key(lease_now, key.clone(), true);
             }
         }
+        self.change_key(key, before, now);
+    }
+
+    /// Removes a key that is attached to this lease, without reading its value.
+    pub(super) fn remove_unread(&mut self, key: Bytes, lease: u64) {
+        self.attach_key(lease, key.clone(), false);
+        self.change_key(key, None, None);
+    }
+
+    /// Leaves the previous values out of the entry's events.
+    pub(super) fn drop_previous_values(&mut self) {
+        let revision = self.revision();
+        let newest_first = self.events.iter_mut().flatten().rev();
+        for event in newest_first.take_while(|event| event.revision == revision) {
+            event.previous = None;
+        }
+    }
+
+    fn attach_key(&mut self, lease: u64, key: Bytes, is_attached: bool) {
+        self.count_attached(lease, &key, is_attached);
+        self.changes.lease_keys.insert((lease, key), is_attached);
+    }
+
+    fn count_attached(&mut self, lease: u64, name: &[u8], is_attached: bool) {
+        let bytes = attached_bytes(name);
+        *self.lease_growth.entry(lease).or_default() += if is_attached { bytes } else { -bytes };
+        self.touch(RECORD_BYTES + name.len());
+    }
+
+    /// Stores the record of a key, and reports the change.
+    fn change_key(&mut self, key: Bytes, before: Option<&Versioned>, now: Option<Versioned>) {
         let revision = self.revision();
         if let Some(events) = &mut self.events {
             events.push(ChangeEvent {
@@ -148,29 +208,38 @@ impl<'s, S: StateStore> Overlay<'s, S> {
                 previous: before.cloned(),
             });
         }
+        self.store_key(key, now);
+    }
+
+    fn store_key(&mut self, key: Bytes, now: Option<Versioned>) {
+        self.touch(RECORD_BYTES + key.len() + now.as_ref().map_or(0, |now| now.value.len()));
         self.changes.keys.insert(key, now);
     }
 
     /// Adds a key of another group with its revision and version. It is not visible before the
     /// group serves it, so there is no event.
     pub(super) fn import_key(&mut self, key: Bytes, held: Versioned) {
-        self.changes.keys.insert(key, Some(held));
+        self.store_key(key, Some(held));
     }
 
     /// Removes a key that another group serves now. The key still exists there, so there is no event.
     pub(super) fn let_go(&mut self, key: Bytes) {
-        self.changes.keys.insert(key, None);
+        self.store_key(key, None);
     }
 
-    /// All keys that are attached to leases, in order.
-    pub(super) fn leased_keys(&self) -> Result<BTreeSet<Bytes>, StateStoreError> {
+    /// Whether `is_chosen` holds for a key that is attached to a lease. Only the keys of one lease
+    /// are in memory at a time.
+    pub(super) fn any_leased_key(
+        &self,
+        is_chosen: impl Fn(&Bytes) -> bool,
+    ) -> Result<bool, StateStoreError> {
         let stored = self.store.leases()?.into_iter().map(|(id, _)| id);
-        let changed = self.changes.leases.keys().copied();
-        let mut keys = BTreeSet::new();
-        for id in stored.chain(changed) {
-            keys.append(&mut self.lease_keys(id)?);
+        for id in stored.chain(self.changes.leases.keys().copied()) {
+            if self.lease_keys(id)?.iter().any(&is_chosen) {
+                return Ok(true);
+            }
         }
-        Ok(keys)
+        Ok(false)
     }
 
     /// The value of a key after the previous steps.
@@ -180,7 +249,10 @@ impl<'s, S: StateStore> Overlay<'s, S> {
         key: &Bytes,
     ) -> Result<Option<Versioned>, StateStoreError> {
         match staged.0.get(key) {
-            Some(staged) => Ok(staged.now.clone()),
+            Some(StagedKey { now, .. }) => {
+                self.touch(now.as_ref().map_or(0, |now| now.value.len()));
+                Ok(now.clone())
+            }
             None => self.value_of(key),
         }
     }
@@ -194,13 +266,16 @@ impl<'s, S: StateStore> Overlay<'s, S> {
 
     /// A session, if it is open.
     pub(super) fn session(&self, id: u64) -> Result<Option<Session>, StateStoreError> {
-        match self.changes.sessions.get(&id) {
-            Some(changed) => Ok(changed.clone()),
-            None => self.store.session(id),
-        }
+        let session = match self.changes.sessions.get(&id) {
+            Some(changed) => changed.clone(),
+            None => self.store.session(id)?,
+        };
+        self.touch(session.as_ref().map_or(0, Session::encoded_len));
+        Ok(session)
     }
 
     pub(super) fn set_session(&mut self, id: u64, session: Option<Session>) {
+        self.touch(RECORD_BYTES + session.as_ref().map_or(0, Session::encoded_len));
         self.changes.sessions.insert(id, session);
     }
 
@@ -248,12 +323,14 @@ impl<'s, S: StateStore> Overlay<'s, S> {
 
     /// Gives a free lock to a lease.
     pub(super) fn take_lock(&mut self, name: Bytes, holder: LockHolder) {
+        self.count_attached(holder.lease, &name, true);
         self.changes.lease_locks.insert((holder.lease, name.clone()), true);
         self.changes.locks.insert(name, Some(holder));
     }
 
     /// Frees a lock that this lease holds.
     pub(super) fn free_lock(&mut self, name: Bytes, lease: u64) {
+        self.count_attached(lease, &name, false);
         self.changes.lease_locks.insert((lease, name.clone()), false);
         self.changes.locks.insert(name, None);
     }

@@ -142,7 +142,8 @@ pub struct LeaseStatus {
     pub locks: Vec<Bytes>,
 }
 
-/// A lease began or ended. The leader's replica counts its time.
+/// A change of a lease that the leader's replica must know, because it counts the lease's time and
+/// admits its keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum LeaseChange {
     /// The lease was granted.
@@ -151,6 +152,13 @@ pub enum LeaseChange {
         id: u64,
         /// The time to live in milliseconds.
         ttl_ms: u64,
+    },
+    /// The lease reached [`LEASE_BYTES_MAX`](super::LEASE_BYTES_MAX), or fell below it again.
+    Resized {
+        /// The lease.
+        id: u64,
+        /// Is the lease at the limit now?
+        is_full: bool,
     },
     /// The lease ended.
     Ended {
@@ -169,6 +177,23 @@ pub struct ChangeEvent {
     pub key: Bytes,
     /// The new value; none: the key was deleted.
     pub now: Option<Versioned>,
-    /// The previous value.
+    /// The previous value. The end of a lease with many large values leaves it out.
     pub previous: Option<Versioned>,
+}
+
+impl ChangeEvent {
+    /// The approximate size in memory, once the event [owns its bytes](Self::own_bytes).
+    pub(crate) fn bytes(&self) -> usize {
+        let values = self.now.iter().chain(&self.previous).map(|held| held.value.len());
+        size_of::<ChangeEvent>() + self.key.len() + values.sum::<usize>()
+    }
+
+    /// Copies the key and the values. They may be small slices of a large log entry, and would keep
+    /// all of it in memory.
+    pub(crate) fn own_bytes(&mut self) {
+        let values = self.now.iter_mut().chain(&mut self.previous).map(|held| &mut held.value);
+        for bytes in values.chain([&mut self.key]) {
+            *bytes = Bytes::copy_from_slice(bytes);
+        }
+    }
 }

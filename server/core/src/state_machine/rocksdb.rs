@@ -347,7 +347,10 @@ impl StateStore for RocksdbStateStore {
         self.damage.check()?;
         self.fit_memory();
         let before = self.counts();
-        let mut batch = WriteBatch::default();
+        // A batch that grows would hold its large values twice while it moves.
+        let values = changes.keys.values().flatten();
+        let value_bytes: usize = values.map(|held| held.value.len()).sum();
+        let mut batch = WriteBatch::with_capacity_bytes(value_bytes + value_bytes / 8);
         let scratch = &mut self.scratch;
         for (key, versioned) in &changes.keys {
             scratch.encode_key(KIND_KEY, key);

@@ -40,13 +40,7 @@ pub(super) fn is_elsewhere(sharding: &Sharding, command: &Command) -> bool {
         Command::Append(append) => lacks(&append.key),
         Command::Txn(txn) => {
             let steps = txn.then.iter().chain(&txn.otherwise).filter_map(|it| it.step.as_ref());
-            let mut written = steps.map(|step| match step {
-                TxnStep::Get(key) => key,
-                TxnStep::Put(put) => &put.key,
-                TxnStep::Delete(delete) => &delete.key,
-                TxnStep::Append(append) => &append.key,
-            });
-            txn.compare.iter().any(|it| lacks(&it.key)) || written.any(lacks)
+            txn.compare.iter().any(|it| lacks(&it.key)) || steps.map(TxnStep::key).any(lacks)
         }
         // Leases and locks live in the first group, which never gives them away.
         Command::GrantLease(_)
@@ -116,7 +110,7 @@ fn freeze<S: StateStore>(
         since,
     };
     // Keys with a lease must stay in the group of the lease.
-    if overlay.leased_keys()?.iter().any(|key| !after.owns(key)) {
+    if overlay.any_leased_key(|key| !after.owns(key))? {
         return Ok(OutcomeKind::Mismatch);
     }
     overlay.sharding_mut().ownership = Some(after);

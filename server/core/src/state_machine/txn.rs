@@ -1,5 +1,9 @@
 //! Transactions: comparisons and two lists of operations. One of the lists is performed, completely
 //! or not at all.
+//!
+//! A short transaction can name many large values, so the bytes that it reads have a limit. That
+//! limit also bounds its changes, its events and its outcome, which consist of the values read and
+//! of the bytes in the entry.
 
 use std::cmp::Ordering;
 
@@ -9,13 +13,63 @@ use super::store::{StateStore, StateStoreError};
 use crate::command::{Append, Comparison, Delete, Operand, Outcome, OutcomeKind, Put, Relation};
 use crate::command::{StepResult, Txn, TxnStep, Versioned};
 
+/// Upper bound for the encoding of a reply's header, and for that of a result besides its key and value.
+const OVERHEAD_BYTES: usize = 64;
+
+/// The bytes that so many comparisons, or so many steps, count against
+/// [`LogCommand::read_bytes_max`](crate::command::LogCommand::read_bytes_max) if their keys and the
+/// values that they find have `record_bytes` together. The reply is no larger.
+///
+/// All replicas must count alike, so this may change only with the command version.
+pub fn txn_read_bytes(reads: usize, record_bytes: usize) -> usize {
+    OVERHEAD_BYTES.saturating_mul(reads + 1).saturating_add(record_bytes)
+}
+
+/// Counts the reads of the comparisons, or those of the steps.
+#[derive(Default)]
+struct Reads {
+    count: usize,
+    record_bytes: usize,
+}
+
+impl Reads {
+    /// Adds a read. Returns whether the reads exceed `bytes_max`, unless that is 0.
+    fn exceed_with(&mut self, key_bytes: usize, found: Option<&Versioned>, bytes_max: u64) -> bool {
+        self.count += 1;
+        self.record_bytes += key_bytes + found.map_or(0, |found| found.value.len());
+        bytes_max != 0 && txn_read_bytes(self.count, self.record_bytes) as u64 > bytes_max
+    }
+}
+
 pub(super) fn perform<S: StateStore>(
     overlay: &mut Overlay<'_, S>,
     txn: Txn,
+    read_bytes_max: u64,
 ) -> Result<Outcome, StateStoreError> {
+    let (outcome, staged) = stage(overlay, txn, read_bytes_max)?;
+    overlay.replace_all(staged);
+    Ok(outcome)
+}
+
+/// The outcome and the changes that a transaction would have. A refused one has no changes.
+pub(super) fn stage<S: StateStore>(
+    overlay: &Overlay<'_, S>,
+    txn: Txn,
+    read_bytes_max: u64,
+) -> Result<(Outcome, Staged), StateStoreError> {
+    let refused = |outcome| Ok((outcome, Staged::default()));
+    let too_much = || Outcome {
+        exceeded_read_bytes: read_bytes_max,
+        ..overlay.outcome(OutcomeKind::ValueTooLong)
+    };
     let mut kind = OutcomeKind::Done;
+    let mut reads = Reads::default();
     for comparison in &txn.compare {
-        if !holds(comparison, overlay.value_of(&comparison.key)?.as_ref()) {
+        let found = overlay.value_of(&comparison.key)?;
+        if reads.exceed_with(comparison.key.len(), found.as_ref(), read_bytes_max) {
+            return refused(too_much());
+        }
+        if !holds(comparison, found.as_ref()) {
             kind = OutcomeKind::Mismatch;
             break;
         }
@@ -23,14 +77,19 @@ pub(super) fn perform<S: StateStore>(
     let steps = if kind == OutcomeKind::Done { txn.then } else { txn.otherwise };
     let mut staged = Staged::default();
     let mut results = Vec::with_capacity(steps.len());
+    let mut reads = Reads::default();
     for operation in steps {
-        match step(overlay, &mut staged, operation.step)? {
-            Ok(found) => results.push(StepResult { found }),
-            Err(refusal) => return Ok(overlay.outcome(refusal)),
+        let key_bytes = operation.step.as_ref().map_or(0, |step| step.key().len());
+        let found = match step(overlay, &mut staged, operation.step)? {
+            Ok(found) => found,
+            Err(refusal) => return refused(overlay.outcome(refusal)),
+        };
+        if reads.exceed_with(key_bytes, found.as_ref(), read_bytes_max) {
+            return refused(too_much());
         }
+        results.push(StepResult { found });
     }
-    overlay.replace_all(staged);
-    Ok(Outcome { results, ..overlay.outcome(kind) })
+    Ok((Outcome { results, ..overlay.outcome(kind) }, staged))
 }
 
 /// Stages one step. Returns what its key held before, or why the transaction cannot be performed.
@@ -62,6 +121,9 @@ fn step<S: StateStore>(
             let Some(value) = appended_value(before.as_ref(), &append) else {
                 return Ok(Err(OutcomeKind::ValueTooLong));
             };
+            // The old value is a prefix of the new one, so one copy in memory is enough.
+            let before =
+                before.map(|old| Versioned { value: value.slice(..old.value.len()), ..old });
             let lease = before.as_ref().map_or(0, |before| before.lease);
             let now = overlay.record_after_write(value, lease, before.as_ref());
             let Append { key, .. } = append;

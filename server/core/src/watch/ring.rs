@@ -78,12 +78,14 @@ impl Ring {
     pub(super) fn push(&mut self, applied: u64, events: Vec<ChangeEvent>) {
         // Entries after the end must not push unreported changes out of the ring.
         self.applied = self.last.map_or(applied, |last| applied.min(last));
+        let mut added = 0;
         for event in events {
             if self.ended_before(event.revision).is_some() {
                 break;
             }
-            self.bytes += event_bytes(&event);
+            self.bytes += event.bytes();
             self.events.push_back(event);
+            added += 1;
         }
         while self.events.len() > self.limits.ring_events_max
             || self.bytes > self.limits.ring_bytes_max
@@ -91,10 +93,12 @@ impl Ring {
             let Some(oldest) = self.events.front() else { break };
             let revision = oldest.revision;
             while let Some(event) = self.events.pop_front_if(|it| it.revision == revision) {
-                self.bytes -= event_bytes(&event);
+                self.bytes -= event.bytes();
             }
             self.first_revision = revision + 1;
         }
+        // Last, so that a revision that does not fit is not copied.
+        self.events.iter_mut().rev().take(added).for_each(ChangeEvent::own_bytes);
     }
 
     /// Removes all changes, because the state was replaced by a snapshot as of this entry.
@@ -125,7 +129,7 @@ impl Ring {
             if !range.contains(&event.key) {
                 continue;
             }
-            bytes += event_bytes(event);
+            bytes += event.bytes();
             batch.events.push(event.clone());
             let full = batch.events.len() > self.limits.batch_events_max
                 || bytes > self.limits.batch_bytes_max;
@@ -137,12 +141,4 @@ impl Ring {
         }
         Some(batch)
     }
-}
-
-/// The approximate size of a change in memory.
-fn event_bytes(event: &ChangeEvent) -> usize {
-    let value = |versioned: &Option<crate::command::Versioned>| {
-        versioned.as_ref().map_or(0, |versioned| versioned.value.len())
-    };
-    size_of::<ChangeEvent>() + event.key.len() + value(&event.now) + value(&event.previous)
 }

@@ -340,3 +340,14 @@ fn first_kept(happened: &[ChangeEvent], events_max: usize) -> u64 {
         None => 1,
     }
 }
+
+#[test]
+fn the_ring_does_not_keep_the_entry_of_a_change_in_memory() {
+    let entry = Bytes::from(vec![7; 1_000]);
+    let held = Some(Versioned { value: entry.slice(1..2), ..Versioned::default() });
+    let event =
+        ChangeEvent { revision: 1, key: entry.slice(..1), now: held.clone(), previous: held };
+    let feed = WatchFeed::new(LIMITS, LogIndex(0));
+    feed.publish(LogIndex(1), vec![event]);
+    assert!(entry.is_unique());
+}

@@ -169,6 +169,7 @@ pub struct Limits {
     /// Maximum size of a gRPC message, and of an HTTP body, in bytes.
     pub message_bytes_max: usize,
     /// Maximum size of a reply to a transaction or of a watch, in bytes. Other replies are smaller.
+    /// It is also the limit for the bytes that a transaction reads.
     pub reply_bytes_max: usize,
     /// Maximum number of comparisons and operations in a transaction, both lists together.
     pub txn_operations_max: usize,

@@ -31,6 +31,8 @@ use crate::metrics::{GroupMetrics, Metrics};
 /// Size of the outcomes after which the apply thread waits until the core thread has taken them. A short entry can read
 /// large values, so the size of the entries does not bound their outcomes.
 const OUTCOME_BYTES_MAX: usize = 8 << 20;
+/// Size of the records read or changed after which a batch of entries is written, and the next one begins.
+const BATCH_BYTES_MAX: usize = 8 << 20;
 
 /// The state machines of a node.
 pub(super) type Machines<S> = BTreeMap<GroupId, Machine<S>>;
@@ -221,17 +223,27 @@ impl<S: StateStores> ApplyThread<S> {
         match task {
             ApplyTask::Entries { group, mut entries, mut bytes, urgent } => {
                 let hosted = self.machines.get_mut(&group).expect("added before its entries");
-                hosted.machine.limit_outcomes(OUTCOME_BYTES_MAX);
-                let Applied { entries: applied, leases, events: _ } = hosted.apply(&entries)?;
+                hosted.machine.limit_batches(BATCH_BYTES_MAX);
+                let Applied { entries: applied, leases, is_at_limit, .. } =
+                    hosted.apply(&entries)?;
                 let index = hosted.machine.last_applied().index;
                 let outcome_bytes: usize = applied.iter().map(|it| it.outcome.encoded_len()).sum();
                 self.outcome_bytes += outcome_bytes;
                 entries.retain(|entry| entry.index > index);
-                if outcome_bytes >= OUTCOME_BYTES_MAX && !entries.is_empty() {
+                if is_at_limit && !entries.is_empty() {
                     let bytes = std::mem::take(&mut bytes);
                     later.push_front(ApplyTask::Entries { group, entries, bytes, urgent });
                 }
                 Ok(Some(Completion::Applied { group, index, entries: applied, leases, bytes }))
+            }
+            ApplyTask::DryRun(write) => {
+                let reads_too_much = match self.machines.get(&write.group) {
+                    Some(hosted) if !write.reply.is_closed() => {
+                        hosted.machine.reads_too_much(&write.command)?
+                    }
+                    _ => false,
+                };
+                Ok(Some(Completion::DryRun { write, reads_too_much }))
             }
             ApplyTask::Reads { group, reads, least } => {
                 let applied = self.machines.get(&group).map(|it| it.machine.last_applied());

@@ -143,6 +143,7 @@ impl Changes {
             | Completion::FragmentsRead(_)
             | Completion::SnapshotSent { .. }
             | Completion::Measured(_)
+            | Completion::DryRun { .. }
             | Completion::Awaited(_)
             | Completion::Compacted(_)
             | Completion::Scrubbed(_)

@@ -23,8 +23,10 @@ use server_core::types::{GroupId, NodeId, RequestId, Role};
 use super::appends;
 use super::changes::Changes;
 use super::directory::Directory;
-use super::group::{ApplyTask, Completion, LogTask, committed_bytes, persist_bytes};
-use super::hosted::HostedGroups;
+use super::group::{
+    ApplyTask, Completion, LogTask, UnproposedWrite, committed_bytes, persist_bytes,
+};
+use super::hosted::{Hosted, HostedGroups};
 use super::idle::IdleTimers;
 use super::inbox::{Inbox, Lane, PendingRead, QueueSelection, Request, Taken, Urgency, refuse_all};
 use super::log_budget::LogBudget;
@@ -297,6 +299,19 @@ impl CoreThread {
                     hosted.step(Input::SnapshotSent { to, position, ok });
                 }
             }
+            Completion::DryRun { write, reads_too_much } => {
+                self.outbox.apply_bytes -= write.bytes();
+                let mut wake_list = WakeList::default();
+                if reads_too_much {
+                    let rejection = Rejection::ReadsTooMuch { max: write.command.read_bytes_max };
+                    write.reply.send(Err(rejection.into()), &mut wake_list);
+                } else if let Some(hosted) = self.groups.get_for_input(write.group) {
+                    let (space, ids) = (self.space.as_mut(), &mut self.request_ids);
+                    propose(hosted, *write, space, ids, &mut wake_list);
+                } else {
+                    write.reply.send(Err(NodeError::NotHosted), &mut wake_list);
+                }
+            }
             Completion::Awaited(waiter) => drop(waiter),
             Completion::Measured(sizes) => {
                 if let Some(space) = &mut self.space {
@@ -361,18 +376,12 @@ impl CoreThread {
         for request in lane.requests {
             match request {
                 Request::Write { command, reply } => {
-                    // Skips the write if its client is gone.
-                    if reply.is_closed() {
-                        continue;
-                    }
-                    if let Some(space) = &mut self.space
-                        && let Err(rejection) = space.admit(hosted, &command)
-                    {
-                        reply.send(Err(rejection.into()), &mut wake_list);
+                    let write = UnproposedWrite { group, command, reply };
+                    if write.command.read_bytes_max != 0 && hosted.is_leader() {
+                        self.outbox.dry_run(write);
                     } else {
-                        let request = self.request_ids.next();
-                        hosted.pending.write(request, reply);
-                        hosted.step(Input::Write { request, command });
+                        let (space, ids) = (self.space.as_mut(), &mut self.request_ids);
+                        propose(hosted, write, space, ids, &mut wake_list);
                     }
                 }
                 Request::Read(read) => hosted.read(self.request_ids.next(), read),
@@ -451,6 +460,27 @@ impl CoreThread {
     }
 }
 
+/// Passes a write to its replica, unless its client is gone or there is no space for it.
+fn propose(
+    hosted: &mut Hosted,
+    UnproposedWrite { command, reply, .. }: UnproposedWrite,
+    space: Option<&mut SpaceKeeper>,
+    request_ids: &mut RequestIds,
+    wake_list: &mut WakeList,
+) {
+    if reply.is_closed() {
+        return;
+    }
+    if let Some(space) = space
+        && let Err(rejection) = space.admit(hosted, &command)
+    {
+        return reply.send(Err(rejection.into()), wake_list);
+    }
+    let request = request_ids.next();
+    hosted.pending.write(request, reply);
+    hosted.step(Input::Write { request, command });
+}
+
 impl RequestIds {
     pub(super) fn next(&mut self) -> RequestId {
         self.0 += 1;
@@ -502,6 +532,13 @@ impl Outbox {
                 || entries.iter().any(|entry| entry.configuration.is_some());
             self.tasks.push(ApplyTask::Entries { group, entries, bytes, urgent });
         }
+    }
+
+    /// Queues a write that may read too much, so that it can be refused before it is in the log. The limit in the
+    /// entry covers values that grow between the dry run and the entry.
+    fn dry_run(&mut self, write: UnproposedWrite) {
+        self.apply_bytes += write.bytes();
+        self.tasks.push(ApplyTask::DryRun(Box::new(write)));
     }
 
     fn serve(&mut self, group: GroupId, reads: Vec<PendingRead>, least: LogPosition) {

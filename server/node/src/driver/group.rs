@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use raft::eraftpb::Entry;
+use server_core::command::LogCommand;
 use server_core::log_store::{Fragments, LogPosition, LogStoreError, RecoveredLog, StoredLog};
 use server_core::membership::Configuration;
 use server_core::replica::{AppliedEntry, AppliedState, CommittedEntry, Persist};
@@ -18,6 +19,8 @@ use server_core::watch::WatchHub;
 use tokio::sync::oneshot;
 
 use super::inbox::PendingRead;
+use super::messages::WriteReply;
+use super::reply_to::ReplyTo;
 
 /// The reason why a group was not added to the node, or not removed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -93,6 +96,8 @@ pub(super) enum ApplyTask {
     /// Applies entries. `bytes`: their size in memory. `urgent`: is a request waiting for the
     /// result?
     Entries { group: GroupId, entries: Vec<CommittedEntry>, bytes: usize, urgent: bool },
+    /// Finds out whether a write would read more than its limit, from the state at that point.
+    DryRun(Box<UnproposedWrite>),
     /// Answers reads from the state at that point, which must have reached the index and the term of `least`.
     Reads { group: GroupId, reads: Vec<PendingRead>, least: LogPosition },
     /// Replaces the state by a snapshot.
@@ -119,6 +124,21 @@ pub(super) enum ApplyTask {
     Remove { group: GroupId },
 }
 
+/// A write of a client that is not in the log yet.
+#[derive(Debug)]
+pub(super) struct UnproposedWrite {
+    pub(super) group: GroupId,
+    pub(super) command: LogCommand,
+    pub(super) reply: ReplyTo<WriteReply>,
+}
+
+impl UnproposedWrite {
+    /// Approximate size in memory.
+    pub(super) fn bytes(&self) -> usize {
+        size_of::<UnproposedWrite>() + prost::Message::encoded_len(&self.command)
+    }
+}
+
 /// The result of a task, for the core thread.
 #[derive(Debug)]
 pub(super) enum Completion {
@@ -135,6 +155,10 @@ pub(super) enum Completion {
         entries: Vec<AppliedEntry>,
         leases: Vec<LeaseChange>,
         bytes: usize,
+    },
+    DryRun {
+        write: Box<UnproposedWrite>,
+        reads_too_much: bool,
     },
     /// Backpressure: the apply thread waits until this is dropped.
     Awaited(std::sync::mpsc::Sender<()>),

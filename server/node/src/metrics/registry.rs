@@ -74,6 +74,7 @@ pub const LIMITS: &[&str] = &[
     "value-bytes",
     "message-bytes",
     "reply-bytes",
+    "lease-bytes",
     "txn-operations",
     "txn-bytes",
     "scan-keys",

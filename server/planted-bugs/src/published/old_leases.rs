@@ -53,6 +53,7 @@ impl OldLeases {
                     let ttl = Duration::from_millis(ttl_ms);
                     self.leases.insert(id, Lease { ttl, renewed: Instant::now() })
                 }
+                LeaseChange::Resized { .. } => None,
                 LeaseChange::Ended { id } => self.leases.remove(&id),
             };
         }

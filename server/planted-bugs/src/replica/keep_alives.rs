@@ -75,6 +75,7 @@ impl ReplicaLayer for IgnoredKeepAlives {
                 for change in leases {
                     match *change {
                         LeaseChange::Granted { id, ttl_ms } => self.leases.insert(id, ttl_ms),
+                        LeaseChange::Resized { .. } => None,
                         LeaseChange::Ended { id } => self.leases.remove(&id),
                     };
                 }

@@ -245,7 +245,7 @@ impl LiveNode {
             more = true;
         }
         if let Some(last) = committed.last().map(|entry| entry.index) {
-            let Applied { entries, leases, events: _ } =
+            let Applied { entries, leases, .. } =
                 self.machine.apply(&committed).expect("committed entries can be applied");
             self.step(Input::Applied { index: last, entries, leases });
             more = true;
@@ -354,6 +354,8 @@ fn answer(reply: &Reply) -> Answer {
             | Rejection::AtLimit { .. }
             | Rejection::Overwritten
             | Rejection::LeaseNotFound
+            | Rejection::LeaseFull
+            | Rejection::ReadsTooMuch { .. }
             | Rejection::NotUnderstood
             | Rejection::Members(_)
             | Rejection::Transfer(_)

@@ -389,7 +389,7 @@ impl Cluster {
         }
         if let Some(last) = committed.last() {
             let index = last.index;
-            let Applied { entries, leases, events: _ } =
+            let Applied { entries, leases, .. } =
                 node.machine.apply(&committed).expect("entries can be applied");
             node.disk.state = node.machine.store().clone();
             let applied = Input::Applied { index, entries, leases };

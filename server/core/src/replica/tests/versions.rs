@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::cluster::{Cluster, rejected};
-use crate::command::{CloseSession, Command, LogCommand, OpenSession};
-use crate::replica::{Rejection, Reply};
+use crate::command::{CloseSession, Command, LogCommand, OpenSession, Txn};
+use crate::replica::{Input, Rejection, Reply};
 
 /// Needs version 1.
 fn close(cluster: &mut Cluster, leader: u64) -> Option<Reply> {
@@ -83,4 +83,22 @@ fn the_passing_of_time_alone_writes_no_entry_of_a_newer_version() {
         LogCommand::decode_entry(data.to_vec().into()).unwrap().needs
     };
     assert_eq!([needs(1, 10), needs(2, 1), needs(2, 10)], [0, 0, 2]);
+}
+
+#[test]
+fn a_transaction_has_its_limit_in_the_log_only_if_all_members_enforce_it() {
+    let logged = |allowed: u32| {
+        let mut cluster = Cluster::new(3);
+        cluster.nodes.get_mut(&3).unwrap().replica.allow_command_version(allowed);
+        cluster.elect(1);
+        cluster.tick(10);
+        let txn = LogCommand::new(0, 0, Command::Txn(Txn::default()));
+        let command = LogCommand { read_bytes_max: 500, ..txn };
+        let (_, reply) = cluster.ask(1, |request| Input::Write { request, command });
+        std::assert_matches!(reply, Some(Reply::Applied { .. }));
+        let (_, entries) = cluster.node(1).replica.log();
+        let logged = LogCommand::decode_entry(entries.last().unwrap().1.to_vec().into()).unwrap();
+        (logged.needs, logged.read_bytes_max)
+    };
+    assert_eq!([logged(3), logged(4)], [(0, 0), (4, 500)]);
 }

@@ -5,6 +5,7 @@ use proto::client::PipelineCut;
 use proto::kv::{ErrorDetail, ErrorKind, PipelineError};
 use server_core::replica::Rejection;
 use server_core::shard::SpansGroups;
+use server_core::state_machine::LEASE_BYTES_MAX;
 use server_core::types::NodeId;
 use tonic::{Code, Status};
 
@@ -162,6 +163,14 @@ impl Refusal {
                 }
                 let refusal = Refusal::over_limit(limit, max, max + 1);
                 return Refusal { kind: ErrorKind::Busy, ..refusal };
+            }
+            NodeError::Rejected(Rejection::LeaseFull) => {
+                let refusal = Refusal::over_limit("lease-bytes", LEASE_BYTES_MAX, 0);
+                return Refusal { message: error.to_string(), ..refusal };
+            }
+            NodeError::Rejected(Rejection::ReadsTooMuch { max }) => {
+                let refusal = Refusal::over_limit("reply-bytes", max, 0);
+                return Refusal { message: error.to_string(), ..refusal };
             }
             NodeError::Rejected(Rejection::Busy) | NodeError::Busy => ErrorKind::Busy,
             NodeError::Rejected(Rejection::Overwritten) => ErrorKind::Overwritten,

@@ -7,9 +7,11 @@ use proto::kv::{
     txn_operation,
 };
 use server_core::command::{
-    Append, Command, Comparison, Delete, Operand, Put, Relation, Txn, TxnOperation, TxnStep,
+    Append, Command, Comparison, Delete, LogCommand, Operand, Put, Relation, Txn, TxnOperation,
+    TxnStep,
 };
 use server_core::shard::Shards;
+use server_core::state_machine::txn_read_bytes;
 use server_core::types::GroupId;
 
 use super::{ApiConfig, Operation, Refusal, ReplyContext, ServedBy, check, to_wire, write};
@@ -55,7 +57,9 @@ impl Operation for TxnRequest {
         };
         let compare = self.compare.iter().map(condition).collect::<Result<_, _>>()?;
         let txn = Txn { compare, then: steps(&self.then)?, otherwise: steps(&self.otherwise)? };
-        Ok(write::to_node_request(self.context, Command::Txn(txn)))
+        let read_bytes_max = read_bytes_max(&txn, &config.limits);
+        let command = write::in_session(self.context, Command::Txn(txn));
+        Ok(Ask::Write(LogCommand { read_bytes_max, ..command }))
     }
 
     fn reply(
@@ -73,12 +77,23 @@ impl Operation for TxnRequest {
             TxnResponse { header: applied.header, held: applied.held, results: results.collect() };
         let (bytes, max) = (response.encoded_len(), reply_context.config.limits.reply_bytes_max);
         if bytes > max {
-            // The transaction was performed, but its result is too large for a reply.
+            // The values grew after the dry run, and the entry had no limit. So the transaction was performed.
             let refusal = Refusal::over_limit("reply-bytes", max as u64, bytes as u64);
             return Err(Refusal { indefinite: true, ..refusal });
         }
         Ok(response)
     }
+}
+
+/// The limit for the bytes that a transaction reads. It is 0 if the transaction is too short to reach the limit,
+/// which saves its dry run.
+fn read_bytes_max(txn: &Txn, limits: &Limits) -> u64 {
+    let reads = txn.compare.len().max(txn.then.len()).max(txn.otherwise.len());
+    // The stored values may be from before the limit was lowered.
+    let value_bytes = limits.value_bytes_max.max(Limits::STANDARD.value_bytes_max);
+    let record_bytes = reads.saturating_mul(limits.key_bytes_max.saturating_add(value_bytes));
+    let may_exceed = txn_read_bytes(reads, record_bytes) > limits.reply_bytes_max;
+    if may_exceed { limits.reply_bytes_max as u64 } else { 0 }
 }
 
 fn incomplete(what: &str) -> Refusal {

@@ -3,9 +3,10 @@
 use bytes::Bytes;
 use proto::kv::{ErrorKind, KeyValue, RequestContext, ResponseHeader};
 use server_core::command::{Command, LogCommand, Outcome, OutcomeKind, Versioned};
+use server_core::replica::Rejection;
 use server_core::types::LogIndex;
 
-use super::{Refusal, ReplyContext, check, mismatched};
+use super::{Access, Refusal, ReplyContext, check, mismatched};
 use crate::driver::{Answered, Ask};
 
 /// The result of a command that was applied.
@@ -18,8 +19,13 @@ pub(super) struct Applied {
 
 /// The request to the node to apply a command.
 pub(super) fn to_node_request(context: Option<RequestContext>, command: Command) -> Ask {
+    Ask::Write(in_session(context, command))
+}
+
+/// A command in the session of its request.
+pub(super) fn in_session(context: Option<RequestContext>, command: Command) -> LogCommand {
     let RequestContext { session, sequence, no_forward: _ } = context.unwrap_or_default();
-    Ask::Write(LogCommand::new(session, sequence, command))
+    LogCommand::new(session, sequence, command)
 }
 
 /// Translates the node's answer to a write.
@@ -53,6 +59,10 @@ pub(super) fn translate_answer(
         OutcomeKind::LeaseNotFound => {
             let message = "the lease does not exist, or has ended";
             return Err(Refusal::definite(ErrorKind::LeaseNotFound, message));
+        }
+        OutcomeKind::ValueTooLong if reply.outcome.exceeded_read_bytes != 0 => {
+            let rejection = Rejection::ReadsTooMuch { max: reply.outcome.exceeded_read_bytes };
+            return Err(Refusal::from_node(Access::Write, rejection.into()));
         }
         OutcomeKind::ValueTooLong => {
             let max = reply_context.config.limits.value_bytes_max as u64;
