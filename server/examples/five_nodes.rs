@@ -30,6 +30,8 @@ type Servers = BTreeMap<u64, Server>;
 pub(crate) async fn main() -> anyhow::Result<()> {
     let mut servers = Servers::new();
     start(&mut servers, 1).await?;
+    // A node that is alone cannot tell a new cluster from the loss of its data, so it must be told.
+    servers[&1].init().await.context("found the cluster")?;
     println!("node 1 is a cluster of one");
     any_node_serves(&servers).await?;
 

@@ -12,7 +12,7 @@ use super::kv::Client;
 use crate::admin::admin_client::AdminClient;
 use crate::admin::change_members_request::Change;
 use crate::admin::{
-    AbortGroupRequest, AddGroupRequest, ChangeMembersRequest, ListGroupsRequest,
+    AbortGroupRequest, AddGroupRequest, ChangeMembersRequest, InitRequest, ListGroupsRequest,
     ListGroupsResponse, ListMembersRequest, ListMembersResponse, Member, RebalanceRequest,
     SnapshotRequest, StatusRequest, StatusResponse, TransferLeaderRequest,
 };
@@ -29,6 +29,17 @@ impl Client {
             client.status(request).await
         })
         .await
+    }
+
+    /// Makes a node that is alone in its `--peers` found its cluster, unless it belongs to one.
+    /// Returns the identity of the cluster. The client should have only that node's address.
+    pub async fn init(&mut self) -> Result<String, ClientError> {
+        let response = self
+            .administer(Repeat::Write, InitRequest {}, |mut client, request| async move {
+                client.init(request).await
+            })
+            .await?;
+        Ok(response.cluster_id)
     }
 
     /// The members of a group.

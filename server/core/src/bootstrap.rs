@@ -30,22 +30,24 @@
 //! Groups that are added later have the incarnations of their founders in the shard map. A node
 //! with another incarnation starts without a configuration, like one that joins.
 //!
+//! A single first member has no peer that could refuse it. It cannot tell a new cluster from the loss
+//! of its data, however long it waits, so it becomes a founder only on request
+//! ([`Founders::found_alone`]).
+//!
 //! If all first members have lost their data, only the members that were added later remember the
 //! cluster. They keep dialling the first members. A node that they reach during its bootstrap
-//! records that, and never completes the bootstrap. A single first member has no peer to wait for,
-//! so it listens for [`FOUNDING_WAIT`] first.
+//! records that, and never completes the bootstrap.
 //!
-//! Limits: a directory that was replaced by an older copy of itself is not detected; and first
-//! members that have all lost their data bootstrap a new cluster if no old member reaches them in
-//! time. That cluster has another identity (`cluster_id.rs`), so it exchanges no data with the old
-//! members, and clients that know both refuse it.
+//! Limits: a directory that was replaced by an older copy of itself is not detected; and several
+//! first members that have all lost their data bootstrap a new cluster if no old member reaches them
+//! first. That cluster has another identity (`cluster_id.rs`), so it exchanges no data with the old
+//! members, and its nodes stop when an old member reaches them (`origin.rs` of the node).
 
 mod admission;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
@@ -54,10 +56,6 @@ pub use self::admission::{Direction, NotAdmitted};
 use crate::cluster_id::ClusterId;
 use crate::data_dir_error::DataDirError;
 use crate::types::NodeId;
-
-/// How long a sole initial member waits for calls from members of an earlier cluster. They dial at least once a second
-/// (`transport/peer_link.rs`). A request that arrives meanwhile is retried for longer, so it succeeds in a new cluster.
-pub const FOUNDING_WAIT: Duration = Duration::from_millis(1_250);
 
 /// The role of a node in the bootstrap of its cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -138,6 +136,32 @@ pub enum MeetError {
     },
 }
 
+/// A node does not found a cluster of its own.
+#[derive(Debug, thiserror::Error)]
+pub enum FoundError {
+    /// A member of an existing cluster has called the node.
+    #[error(
+        "node {0} has no data, but an existing cluster knows it as a member, so it starts no new \
+         cluster and serves no keys\n\
+         hint: remove it (`ctl member remove {0}`), delete its data, start it with --join and \
+         all members in --peers, and add it again; if the cluster has no majority left, use \
+         `recover`; for a separate cluster, use an empty directory and another --cluster"
+    )]
+    Claimed(NodeId),
+    /// The node has other first members.
+    #[error(
+        "node {0} is not alone in its --peers\n\
+         hint: start the other nodes; the cluster starts when all of them have met"
+    )]
+    NotAlone(NodeId),
+    /// The node waits to be added to a cluster.
+    #[error("node {0} was started with --join\nhint: add it to its cluster with `ctl member add`")]
+    Joins(NodeId),
+    /// The record cannot be written.
+    #[error(transparent)]
+    Keep(#[from] DataDirError),
+}
+
 /// Stores a record durably.
 pub type Keep = Box<dyn Fn(&FoundersRecord) -> Result<(), DataDirError> + Send + Sync>;
 
@@ -160,27 +184,12 @@ struct State {
     reached: BTreeMap<NodeId, u64>,
     /// The peers that have stored this node's incarnation.
     known_to: BTreeSet<NodeId>,
-    /// Does the bootstrap still wait for calls from an earlier cluster?
-    is_listening: bool,
 }
 
 impl Founders {
     /// The record of a node with this incarnation. `first` are the members that the cluster begins
     /// with, this node included; they matter during the bootstrap only.
     pub fn new(
-        node: NodeId,
-        incarnation: u64,
-        first: BTreeSet<NodeId>,
-        record: FoundersRecord,
-        keep: Keep,
-    ) -> Result<Founders, DataDirError> {
-        let founders = Founders::new_listening(node, incarnation, first, record, keep)?;
-        founders.stop_listening()?;
-        Ok(founders)
-    }
-
-    /// Like [`Self::new`], but the bootstrap does not end before [`Self::stop_listening`].
-    pub fn new_listening(
         node: NodeId,
         incarnation: u64,
         mut first: BTreeSet<NodeId>,
@@ -194,7 +203,6 @@ impl Founders {
             heard: BTreeMap::new(),
             reached: BTreeMap::new(),
             known_to: BTreeSet::new(),
-            is_listening: true,
         });
         let founders = Founders { node, incarnation, others: first, state, standing, keep };
         // Stored at once, so that a later start with other options does not change the role.
@@ -212,11 +220,23 @@ impl Founders {
         Ok(founders)
     }
 
-    /// Lets the bootstrap end. Blocks on disk I/O.
-    pub fn stop_listening(&self) -> Result<(), DataDirError> {
+    /// Whether this node is its only first member, and waits for [`Self::found_alone`].
+    pub fn awaits_request(&self) -> bool {
+        self.others.is_empty()
+            && self.with_record(|it| it.standing == Standing::Bootstrapping && !self.is_claimed(it))
+    }
+
+    /// Founds a cluster whose only first member is this node. Does nothing if the node belongs to a
+    /// cluster already, so that a request can be repeated. Blocks on disk I/O.
+    pub fn found_alone(&self) -> Result<(), FoundError> {
         let mut state = self.lock();
-        state.is_listening = false;
-        self.begin(&mut state)
+        match state.record.standing {
+            _ if state.record.cluster_id(self.node, self.incarnation).is_known() => Ok(()),
+            _ if self.is_claimed(&state.record) => Err(FoundError::Claimed(self.node)),
+            Standing::Bootstrapping if self.others.is_empty() => Ok(self.found(&mut state)?),
+            Standing::Bootstrapping | Standing::Founder => Err(FoundError::NotAlone(self.node)),
+            Standing::Joined => Err(FoundError::Joins(self.node)),
+        }
     }
 
     /// Records that a member of the cluster `named` has called this node. If that cluster began without this data
@@ -333,23 +353,24 @@ impl Founders {
     pub fn mark_known_to(&self, peer: NodeId) -> Result<(), MeetError> {
         let mut state = self.lock();
         state.known_to.insert(peer);
-        self.begin(&mut state).map_err(|source| MeetError::Keep { node: peer, source })
+        let has_met = |other: &NodeId| {
+            state.known_to.contains(other) && state.record.incarnations.contains_key(&other.0)
+        };
+        let all_met = !self.others.is_empty() && self.others.iter().all(has_met);
+        let record = &state.record;
+        if all_met && record.standing == Standing::Bootstrapping && !self.is_claimed(record) {
+            self.found(&mut state).map_err(|source| MeetError::Keep { node: peer, source })?;
+        }
+        Ok(())
     }
 
-    /// Completes the bootstrap if all initial members have met.
-    fn begin(&self, state: &mut State) -> Result<(), DataDirError> {
-        let mut record = state.record.clone();
-        let all_met = self.others.iter().all(|other| {
-            state.known_to.contains(other) && record.incarnations.contains_key(&other.0)
-        });
-        let may_begin = all_met && !state.is_listening && !self.is_claimed(&record);
-        if record.standing == Standing::Bootstrapping && may_begin {
-            record.standing = Standing::Founder;
-            (self.keep)(&record)?;
-            state.record = record;
-            self.standing.send_replace(Standing::Founder);
-            tracing::info!(node = self.node.0, "all first members have met");
-        }
+    /// Completes the bootstrap.
+    fn found(&self, state: &mut State) -> Result<(), DataDirError> {
+        let record = FoundersRecord { standing: Standing::Founder, ..state.record.clone() };
+        (self.keep)(&record)?;
+        state.record = record;
+        self.standing.send_replace(Standing::Founder);
+        tracing::info!(node = self.node.0, "all first members have met");
         Ok(())
     }
 
@@ -360,13 +381,7 @@ impl Founders {
 }
 
 fn log_claim(node: NodeId) {
-    tracing::warn!(
-        "node {node} has no data, but an existing cluster knows it as a member, so it starts no new \
-         cluster and serves no keys\n\
-         hint: remove it (`ctl member remove {node}`), delete its data, start it with --join and \
-         all members in --peers, and add it again; if the cluster has no majority left, use \
-         `recover`; for a separate cluster, use an empty directory and another --cluster"
-    );
+    tracing::warn!("{}", FoundError::Claimed(node));
 }
 
 impl fmt::Debug for Founders {
@@ -540,14 +555,37 @@ mod tests {
         }
     }
 
-    #[test]
-    fn a_single_node_bootstraps_at_once() {
+    /// Node 1, which is its only first member.
+    fn alone() -> Founders {
         let record = FoundersRecord::new(Standing::Bootstrapping);
-        let keep = Box::new(|_: &FoundersRecord| Ok(()));
-        let alone = Founders::new(NodeId(1), 11, [NodeId(1)].into(), record, keep).unwrap();
-        assert_eq!(alone.standing(), Standing::Founder);
+        Founders::new(NodeId(1), 11, [NodeId(1)].into(), record, Box::new(|_| Ok(()))).unwrap()
+    }
+
+    #[test]
+    fn a_single_first_member_founds_its_cluster_only_on_request() {
+        let alone = alone();
+        alone.mark_known_to(NodeId(2)).unwrap();
+        assert!(alone.awaits_request());
+        for _ in 0..2 {
+            alone.found_alone().unwrap();
+            assert_eq!((alone.standing(), alone.awaits_request()), (Standing::Founder, false));
+        }
         let other =
             Greeting { node: NodeId(2), incarnation: 12, standing: Standing::Bootstrapping };
         std::assert_matches!(alone.verify_peer(other), Err(MeetError::BeginsAnew(_)));
+    }
+
+    #[test]
+    fn no_request_founds_a_cluster_on_a_node_that_belongs_to_others() {
+        let claimed = alone();
+        claimed.called_by(NodeId(2), &ClusterId::parse("1:f").unwrap()).unwrap();
+        let (listed, _) = bootstrapping(1, 11);
+        let joining = start(4, 14, &Disk::default(), Standing::Joined);
+        std::assert_matches!(claimed.found_alone(), Err(FoundError::Claimed(_)));
+        std::assert_matches!(listed.found_alone(), Err(FoundError::NotAlone(_)));
+        std::assert_matches!(joining.found_alone(), Err(FoundError::Joins(_)));
+        for node in [claimed, listed, joining] {
+            assert!(!node.awaits_request() && !node.cluster_id().is_known());
+        }
     }
 }

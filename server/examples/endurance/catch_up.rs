@@ -24,7 +24,7 @@ pub(super) struct CatchUp {
 }
 
 pub(super) async fn run(directory: &Path, options: CatchUp) -> anyhow::Result<()> {
-    let mut nodes = Nodes::start(directory, 3, StorageKind::Rocksdb)?;
+    let mut nodes = Nodes::start(directory, 3, StorageKind::Rocksdb).await?;
     let client = nodes.client();
     fill(&client, options.megabytes << 20).await?;
     let leader = client.sibling().status().await.context("find the leader")?.leader;

@@ -138,11 +138,11 @@ fn main() -> anyhow::Result<()> {
             What::Memory { directory, minutes, every, keys, value_bytes, nodes, storage } => {
                 let time = Duration::from_secs_f64(minutes * 60.0);
                 let every = Duration::from_secs_f64(every);
-                let nodes = Nodes::start(&directory, nodes, storage)?;
+                let nodes = Nodes::start(&directory, nodes, storage).await?;
                 memory(&nodes, time, every, keys, value_bytes).await
             }
             What::Latency { directory, rate, seconds, value_bytes } => {
-                let nodes = Nodes::start(&directory, 1, StorageKind::Rocksdb)?;
+                let nodes = Nodes::start(&directory, 1, StorageKind::Rocksdb).await?;
                 nodes.client().get(key(0)).await.context("wait for the node")?;
                 let load = Load::start(&nodes.client(), rate, value_bytes);
                 tokio::time::sleep(Duration::from_secs(seconds)).await;
@@ -174,7 +174,7 @@ impl Drop for Process {
 }
 
 impl Nodes {
-    fn start(directory: &Path, nodes: usize, storage: StorageKind) -> anyhow::Result<Nodes> {
+    async fn start(directory: &Path, nodes: usize, storage: StorageKind) -> anyhow::Result<Nodes> {
         ensure!(!directory.exists(), "{} exists already", directory.display());
         let listeners = (0..nodes).map(|_| TcpListener::bind("127.0.0.1:0"));
         let listeners: Vec<TcpListener> = listeners.collect::<Result<_, _>>()?;
@@ -183,7 +183,11 @@ impl Nodes {
         drop(listeners);
         let processes = (1..=nodes).map(|node| start_node(directory, node, &addresses, storage));
         let processes = processes.collect::<anyhow::Result<_>>()?;
-        Ok(Nodes { addresses, processes })
+        let started = Nodes { addresses, processes };
+        if nodes == 1 {
+            started.client().init().await.context("found the cluster")?;
+        }
+        Ok(started)
     }
 
     fn client(&self) -> Client {
@@ -227,7 +231,7 @@ async fn restart(
     value_bytes: usize,
     limit: f64,
 ) -> anyhow::Result<()> {
-    let mut nodes = Nodes::start(directory, 1, StorageKind::Rocksdb)?;
+    let mut nodes = Nodes::start(directory, 1, StorageKind::Rocksdb).await?;
     let mut client = nodes.client();
     client.get(key(0)).await.context("wait for the node")?;
     let began = Instant::now();

@@ -8,6 +8,8 @@
 //! DIR/log/        the Raft log: NUMBER-SEED.segment and a marker, see `log_store/segments`
 //! DIR/log/cluster the cluster that the log belongs to, with a copy, see `log_owner.rs`
 //! DIR/log/damaged/<number>/            files of the log that were set aside, see `removal`
+//! DIR/met-addresses  the address at which each peer has answered, see `met_addresses.rs`
+//! DIR/new-cluster, DIR/second-cluster  the age of the cluster, see `origin.rs`
 //! DIR/old-addresses  addresses that a node which has moved does not dial, see `old_addresses.rs`
 //! DIR/promises    a second copy of the votes, and the durable end of the log
 //! DIR/shards      the shard map; written when all groups of the first start exist
@@ -31,7 +33,9 @@ mod command_version;
 #[cfg(feature = "rocksdb")]
 mod inspect;
 mod log_owner;
+mod met_addresses;
 mod old_addresses;
+mod origin;
 #[cfg(feature = "rocksdb")]
 mod scrub;
 
@@ -49,6 +53,8 @@ use server_core::shard::ShardMap;
 use server_core::types::NodeId;
 use server_core::unsynced;
 
+pub use self::met_addresses::MetAddresses;
+pub(crate) use self::origin::OriginFile;
 pub use server_core::data_dir_error::{CheckedFileError, DATA_FORMAT, DataDirError};
 
 const SHARDS_FILE: &str = "shards";

@@ -3,6 +3,7 @@
 use std::io::ErrorKind;
 use std::net::SocketAddr;
 
+use server_core::bootstrap::FoundError;
 use server_core::log_store::LogStoreError;
 use server_core::replica::ReplicaError;
 use server_core::shard::NoGroups;
@@ -12,10 +13,11 @@ use tokio::task::JoinError;
 use crate::config::ConfigError;
 use crate::data_dir::DataDirError;
 use crate::driver::StartError;
+use crate::origin::SecondCluster;
 use crate::security::{TlsError, TokenError};
 use crate::transport::TransportError;
 
-/// The reason why a server cannot start.
+/// The reason why a server cannot start, or cannot go on.
 #[derive(Debug, thiserror::Error)]
 pub enum ServerError {
     /// The configuration is invalid.
@@ -52,6 +54,18 @@ pub enum ServerError {
         /// The number of shards at the first start.
         found: usize,
     },
+    /// The node has not founded its cluster yet, and its first start named other members.
+    #[error(
+        "this data directory was prepared for a cluster with other first members than --peers has\n\
+             hint: use the --peers of its first start, or an empty directory"
+    )]
+    OtherFirstMembers,
+    /// The node does not found a cluster.
+    #[error(transparent)]
+    Found(#[from] FoundError),
+    /// The node has founded a second cluster.
+    #[error(transparent)]
+    SecondCluster(#[from] SecondCluster),
     /// The shard map has no groups.
     #[error("read the shard map: {0}")]
     Shards(#[from] NoGroups),

@@ -57,12 +57,6 @@ pub trait Layers: Debug + Send + Sync {
     /// Gets the headers of each request by which a peer introduces itself.
     fn meet(&self, _headers: &mut MetadataMap) {}
 
-    /// The time for which an empty node that is alone in its `--peers` listens for the members of
-    /// an earlier cluster, before it starts a new one.
-    fn founding_wait(&self) -> Duration {
-        server_core::bootstrap::FOUNDING_WAIT
-    }
-
     /// Whether an open watch skips changes that the node no longer has, instead of ending.
     fn watch_skips_gap(&self) -> bool {
         false

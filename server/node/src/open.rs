@@ -13,6 +13,7 @@ use crate::driver::{Node, NodeConfig, PeerSender};
 use crate::error::ServerError;
 use crate::layers::Layers;
 use crate::metrics::Metrics;
+use crate::origin::{Age, Origin};
 use crate::space::SpaceLimits;
 #[cfg(feature = "rocksdb")]
 use server_core::log_store::SegmentLogStore;
@@ -29,10 +30,10 @@ const LEASES_MAX: usize = 100_000;
 /// Limit for the log of one group if the log is on disk and mostly out of memory.
 const LOG_BYTES_ON_DISK_MAX: u64 = 2 << 30;
 
-/// Opens the data directory, if there is one, and the record of the founders.
+/// Opens the data directory, if there is one, and the records of the cluster's beginning.
 pub(crate) fn open_directory(
     config: &ServerConfig,
-) -> Result<(Option<DataDir>, Founders), ServerError> {
+) -> Result<(Option<DataDir>, Founders, Origin), ServerError> {
     let first = config.peers.keys().copied().collect();
     let new = if config.join {
         FoundersRecord::new(Standing::Joined)
@@ -43,23 +44,36 @@ pub(crate) fn open_directory(
         Storage::Memory => {
             // A node without a data directory is another incarnation after each restart.
             let keep = Box::new(|_: &FoundersRecord| Ok(()));
-            let founders =
-                Founders::new_listening(config.node, new_incarnation(), first, new, keep)?;
-            Ok((None, founders))
+            let founders = Founders::new(config.node, new_incarnation(), first, new, keep)?;
+            let age = if config.join { Age::Established } else { Age::New };
+            Ok((None, founders, Origin::new(age, None)))
         }
         #[cfg(feature = "rocksdb")]
         Storage::Rocksdb { data } => {
             let data = DataDir::open(data, &config.cluster, config.node)?;
             let (incarnation, keep) = (data.incarnation(), data.keep_founders());
-            let record = data.founders_or_copy()?.unwrap_or(new);
+            let record = data.founders_or_copy()?;
+            let file = data.origin_file();
+            if record.is_none() && !config.join && data.read_shards()?.is_none() {
+                file.write(Age::New)?;
+            }
+            let origin = Origin::new(file.read()?, Some(file));
+            origin.check()?;
+            if record.as_ref().is_some_and(|record| record.standing == Standing::Bootstrapping)
+                && origin.is_new()
+                && let Some(map) = data.read_shards()?
+            {
+                refuse_other_first_members(config, &map)?;
+            }
             match data.check_log_owner() {
                 Err(crate::data_dir::DataDirError::Damaged { path, source }) => {
                     tracing::warn!("{} is written again: {source}", path.display());
                 }
                 checked => checked?,
             }
-            let founders = Founders::new_listening(config.node, incarnation, first, record, keep)?;
-            Ok((Some(data), founders))
+            let founders =
+                Founders::new(config.node, incarnation, first, record.unwrap_or(new), keep)?;
+            Ok((Some(data), founders, origin))
         }
         #[cfg(not(feature = "rocksdb"))]
         Storage::Rocksdb { data: _ } => Err(ServerError::NoRocksdb),
@@ -203,6 +217,17 @@ fn refuse_other_shards(config: &ServerConfig, map: &ShardMap) -> Result<(), Serv
     let (asked, found) = (config.shards, map.groups.len());
     if asked as usize != found {
         return Err(ServerError::OtherShards { asked, found });
+    }
+    Ok(())
+}
+
+/// Refuses a node that waited alone and now has peers, or the reverse. The groups in its log have the
+/// members of its first start, so it would lead them alone beside the cluster of its peers, or never.
+#[cfg(feature = "rocksdb")]
+fn refuse_other_first_members(config: &ServerConfig, map: &ShardMap) -> Result<(), ServerError> {
+    let was_alone = map.groups.iter().all(|group| group.members == [config.node.0]);
+    if was_alone != (config.peers.len() == 1) {
+        return Err(ServerError::OtherFirstMembers);
     }
     Ok(())
 }

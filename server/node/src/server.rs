@@ -4,19 +4,20 @@ use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::time::Duration;
 
-use server_core::bootstrap::{Founders, Standing};
+use server_core::bootstrap::{FoundError, Founders};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::api::{Api, ApiConfig, Readiness};
 use crate::config::{Mode, ServerConfig};
 use crate::data_dir::DataDir;
-use crate::driver::{EXIT_STORAGE, Node, NodeHandle};
+use crate::driver::{Node, NodeHandle};
 use crate::error::ServerError;
 use crate::layers::{Layers, NoLayers};
 use crate::listeners::{Access, Listeners, Ports, Served, first_directory};
 use crate::metrics::{GroupView, Metrics};
 use crate::open::{open, open_directory};
+use crate::origin::{Origin, SecondCluster};
 use crate::resharding::{Resharding, ReshardingConfig, ShardMapCache};
 use crate::space::SpaceLimits;
 use crate::transport::{
@@ -34,6 +35,8 @@ pub struct Server {
     api: Api,
     readiness: Readiness,
     metrics: Arc<Metrics>,
+    founders: Arc<Founders>,
+    origin: Arc<Origin>,
     /// Stops the listeners.
     stop_accepting: watch::Sender<bool>,
     /// Ends the streams of peers. The last writes still need them, so they end after the API.
@@ -99,17 +102,18 @@ impl Server {
         let metrics = Arc::clone(&access.metrics);
 
         let opening = config.clone();
-        // With other first members, the bootstrap waits for them instead.
-        let listens =
-            config.mode == Mode::Replicated && config.admits_peers() && config.peers.len() == 1;
         let opened = tokio::task::spawn_blocking(move || {
-            let (data, founders) = open_directory(&opening)?;
-            if !listens {
-                founders.stop_listening()?;
+            let (data, founders, origin) = open_directory(&opening)?;
+            // This mode is the operator's statement that the node has no other members.
+            if opening.mode == Mode::Single
+                && let Err(FoundError::Keep(error)) = founders.found_alone()
+            {
+                return Err(error.into());
             }
-            Ok::<_, ServerError>((data, Arc::new(founders)))
+            let met = Arc::new(data.as_ref().map(DataDir::met_addresses).unwrap_or_default());
+            Ok::<_, ServerError>((data, Arc::new(founders), Arc::new(origin), met))
         });
-        let (data, founders) = opened.await??;
+        let (data, founders, origin, met) = opened.await??;
         let introduction = Introduction {
             node: config.node,
             cluster: config.cluster.clone(),
@@ -122,6 +126,7 @@ impl Server {
         let peers = PeersConfig {
             introduction: introduction.clone(),
             peers: config.peers.clone(),
+            met,
             credentials: access.credentials.clone(),
             metrics: Arc::clone(&metrics),
         };
@@ -160,15 +165,12 @@ impl Server {
         let api_config = api_config(&config, &directory, view, &metrics);
         let api = Api::new(api_config, node.handle(), connections.clone(), resharding)
             .with_layers(Arc::clone(&layers));
-        let founding = found_later(
-            Arc::clone(&introduction.founders),
-            layers.founding_wait(),
-            accepting_stops.clone(),
-        );
-        let is_new = introduction.founders.standing() == Standing::Bootstrapping;
+        let founders = Arc::clone(&introduction.founders);
+        let init_command = init_command(&config, &introduction.advertised.client);
         let (stop_peers, peers_stop) = watch::channel(false);
         let peers = PeerServiceConfig {
             introduction,
+            origin: Arc::clone(&origin),
             peers: connections.clone(),
             directory: directory.clone(),
             metrics: Arc::clone(&metrics),
@@ -199,8 +201,19 @@ impl Server {
                 stops: accepting_stops,
             },
         );
-        if listens && is_new {
-            serving.push(tokio::spawn(founding));
+        serving.push(tokio::spawn(refuse_clients_if_second(
+            Arc::clone(&origin),
+            api.clone(),
+            readiness.clone(),
+            stop_accepting.subscribe(),
+        )));
+        if founders.awaits_request() {
+            tracing::warn!(
+                "node {} is alone in its --peers and has no data, so it serves no keys yet\n\
+                 hint: to found a new cluster, run `{init_command}` once; if the node has lost its \
+                 data, delete its directory and start it with --join instead",
+                config.node
+            );
         }
         Ok(Server {
             address,
@@ -208,12 +221,21 @@ impl Server {
             api,
             readiness,
             metrics,
+            founders,
+            origin,
             stop_accepting,
             stop_peers,
             serving,
             node,
             data,
         })
+    }
+
+    /// Founds a cluster of this node, as `Admin.Init` does. A program must call this on an operator's
+    /// request only, and not at each start: the node may have lost its data.
+    pub async fn init(&self) -> Result<(), ServerError> {
+        let founders = Arc::clone(&self.founders);
+        Ok(tokio::task::spawn_blocking(move || founders.found_alone()).await??)
     }
 
     /// The address of the gRPC port for clients.
@@ -246,6 +268,12 @@ impl Server {
         self.api.stop_wanted().await;
     }
 
+    /// Returns when this node learns that it has founded a second cluster in the place of an older
+    /// one. It refuses requests for keys from then on, and should be [shut down](Self::shutdown).
+    pub async fn wait_for_older_cluster(&self) -> SecondCluster {
+        self.origin.wait_until_second().await
+    }
+
     /// Stops accepting, lets running requests end, and closes the stores.
     pub async fn shutdown(mut self) {
         self.readiness.drain();
@@ -273,14 +301,36 @@ impl Server {
     }
 }
 
-/// Starts a cluster of this node alone after `wait`, unless an existing cluster has claimed the node.
-async fn found_later(founders: Arc<Founders>, wait: Duration, mut stops: watch::Receiver<bool>) {
-    if tokio::time::timeout(wait, stops.changed()).await.is_err()
-        && let Ok(Err(error)) = tokio::task::spawn_blocking(move || founders.stop_listening()).await
-    {
-        tracing::error!("start the cluster: {error}");
-        crate::exit(EXIT_STORAGE);
+/// Stops serving when the node learns of an older cluster, also if its program does not shut it down.
+async fn refuse_clients_if_second(
+    origin: Arc<Origin>,
+    api: Api,
+    readiness: Readiness,
+    mut stops: watch::Receiver<bool>,
+) {
+    tokio::select! {
+        _ = origin.wait_until_second() => {
+            readiness.drain();
+            api.close_streams();
+            api.drain().await;
+        }
+        _ = stops.changed() => {}
     }
+}
+
+/// The command that makes the node at this address found its cluster.
+fn init_command(config: &ServerConfig, address: &str) -> String {
+    let tls = config.security.client_tls.as_ref();
+    let credentials = [
+        (tls.is_some(), " --ca FILE"),
+        (tls.is_some_and(|tls| tls.ca.is_some()), " --cert FILE --key FILE"),
+        (config.security.tokens.is_some(), " --token-file FILE"),
+    ];
+    let needed = credentials.into_iter().filter_map(|(is_needed, it)| is_needed.then_some(it));
+    format!(
+        "breakwater-server ctl --endpoints {address}{} status --init",
+        needed.collect::<String>()
+    )
 }
 
 fn resharding_config(config: &ServerConfig) -> ReshardingConfig {

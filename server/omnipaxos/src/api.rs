@@ -259,6 +259,7 @@ impl Admin for Api {
     }
 
     missing! {
+        init: admin::InitRequest => admin::InitResponse,
         add_group: admin::AddGroupRequest => admin::AddGroupResponse,
         abort_group: admin::AbortGroupRequest => admin::AbortGroupResponse,
         rebalance: admin::RebalanceRequest => admin::RebalanceResponse,

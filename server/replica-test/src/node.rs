@@ -367,7 +367,12 @@ fn founders(node: NodeId, lives: u64, first: &ShardMap, record: &Record) -> Foun
         Ok(())
     };
     let record = record.lock().unwrap_or_else(PoisonError::into_inner).clone();
-    Founders::new(node, incarnation, members, record, Box::new(keep)).expect("memory keeps records")
+    let founders = Founders::new(node, incarnation, members, record, Box::new(keep));
+    let founders = founders.expect("memory keeps records");
+    if founders.awaits_request() {
+        founders.found_alone().expect("the node waits for this request");
+    }
+    founders
 }
 
 /// Small limits, so that some watches come too late.

@@ -90,14 +90,18 @@ async fn serve(
         // A start may end at any point, as it does in a crash.
         () = &mut signalled => return Ok(()),
     };
-    tokio::select! {
-        () = signalled => {}
-        () = server.stop_wanted() => tracing::info!("stopping at the request of an operator"),
-    }
+    let end = tokio::select! {
+        () = signalled => Ok(()),
+        () = server.stop_wanted() => {
+            tracing::info!("stopping at the request of an operator");
+            Ok(())
+        }
+        second = server.wait_for_older_cluster() => Err(second.into()),
+    };
     if tokio::time::timeout(SHUTDOWN_TIMEOUT, server.shutdown()).await.is_err() {
         tracing::warn!("closing the stores takes too long; the log will be replayed");
     }
-    Ok(())
+    end
 }
 
 /// Makes a panic in any thread end the process. Tokio would only drop the task, and the node would

@@ -330,6 +330,9 @@ async fn walk(nodes: u64, peer_port: PeerPort) {
         };
         servers.push(Server::start_with(config, listeners).await.unwrap());
     }
+    if let [alone] = &servers[..] {
+        alone.init().await.unwrap();
+    }
     for server in &servers {
         eventually("there is a leader", async || server.node().leadership(GroupId(0))?.leader)
             .await;

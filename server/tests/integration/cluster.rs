@@ -41,16 +41,6 @@ pub(crate) enum Kind {
     Rocksdb,
 }
 
-/// No earlier cluster knows the address of a node at its first start.
-#[derive(Debug)]
-struct NewAddress;
-
-impl Layers for NewAddress {
-    fn founding_wait(&self) -> Duration {
-        Duration::ZERO
-    }
-}
-
 impl Cluster {
     pub(crate) async fn start(nodes: u64, storage: Kind) -> Cluster {
         Cluster::start_with_limits(nodes, storage, Limits::STANDARD).await
@@ -136,9 +126,11 @@ impl Cluster {
         for (node, listener) in listeners {
             let config = change(cluster.config(node));
             let listeners = Listeners::with_clients(listener, &config).unwrap();
-            let server =
-                Server::start_layered(config, listeners, Arc::new(NewAddress)).await.unwrap();
+            let server = Server::start_with(config, listeners).await.unwrap();
             cluster.running.insert(node, server);
+        }
+        if cluster.running.len() == 1 {
+            cluster.server(1).init().await.unwrap();
         }
         for group in 0..cluster.shards {
             cluster.leader_of(GroupId(group)).await;

@@ -7,6 +7,7 @@ use std::process::Command;
 use crate::ctl::ctl;
 use crate::damage::{directory, files_ending};
 use crate::eventually::eventually;
+use crate::founding::init;
 use crate::loopback::own_addresses;
 use crate::observability::{metrics, value};
 use crate::processes::{Process, client, files_named};
@@ -17,6 +18,7 @@ async fn only_the_owner_can_read_a_data_directory() {
     let directory = tempfile::tempdir().unwrap();
     let addresses = own_addresses(1);
     let process = Process::start(directory.path(), 1, &addresses);
+    init(&addresses[0]).await;
     client(&addresses).put("k", "v").await.unwrap();
     process.terminate().await;
     let data = directory.path().join("1");

@@ -21,7 +21,8 @@ async fn start(data: &Path) -> (Process, String, Client) {
         &format!("--data={}", data.display()),
         "--shards=2",
         &format!("--set=limits.quota-bytes={QUOTA_BYTES}"),
-    ]);
+    ])
+    .await;
     let client = client(std::slice::from_ref(&address));
     (process, address, client)
 }

@@ -83,6 +83,7 @@ async fn survives(config: ServerConfig, is_tls: bool) {
     };
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let server = Server::start_on(config, listener).await.unwrap();
+    server.init().await.unwrap();
     for (what, bytes) in hostile() {
         for address in [server.address(), server.http_address().unwrap()] {
             let before = server.metrics().refusals(Refused::Handshake);
@@ -230,6 +231,7 @@ async fn malformed_streams_do_not_affect_other_clients() {
     let listeners = Listeners { clients, peers: Some(peers), http: Some(http) };
     let server = Server::start_with(config, listeners).await.unwrap();
     let mut client = Client::new(vec![client_port.to_string()], client_options());
+    client.init().await.unwrap();
     client.put("before", "1").await.unwrap();
     // A learner that never starts, so that the test can pose as a peer.
     let add = AddMember { node: 2, address: own_address().to_string(), stay_learner: true };
@@ -274,6 +276,7 @@ async fn connections_over_the_limit_are_closed_and_counted() {
     let config = with_http(config);
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let server = Server::start_on(ServerConfig { limits, ..config }, listener).await.unwrap();
+    server.init().await.unwrap();
     let address = server.address();
     let channel = || async move {
         let endpoint = tonic::transport::Endpoint::from_shared(format!("http://{address}"));

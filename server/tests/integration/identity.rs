@@ -19,7 +19,7 @@ use crate::repair::{has, offline};
 use crate::timeouts::client_options;
 
 /// A cluster that began with node 1, has grown to this size, and has this key.
-async fn grown(nodes: u64, key: &'static str) -> Cluster {
+pub(crate) async fn grown(nodes: u64, key: &'static str) -> Cluster {
     let mut cluster = Cluster::start(1, Kind::Rocksdb).await;
     cluster.client(1).put(key, "v").await.unwrap();
     for node in 2..=nodes {
@@ -52,31 +52,6 @@ async fn a_joined_node_at_a_reused_address_refuses_the_other_cluster() {
     let mut client = other.client(3);
     assert!(client.get_with("own", ReadMode::Local).await.unwrap().found.is_some());
     assert_eq!(other.server(2).metrics().peer(NodeId(3)).connected.get(), 0);
-}
-
-fn alone(mut config: ServerConfig) -> ServerConfig {
-    config.peers.retain(|node, _| *node == NodeId(1));
-    config
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn the_only_founder_starts_no_second_cluster_after_it_lost_its_data() {
-    let mut cluster = grown(2, "key").await;
-    cluster.stop(1).await;
-    cluster.wipe(1);
-    // Node 2 has no majority, and is gone when node 1 starts for the second time.
-    for other in [Some(2), None] {
-        cluster.restart_with(1, alone).await;
-        let mut client = cluster.impatient_client(1);
-        // The node retries this write for longer than a new node waits.
-        let refused = client.put("key", "other").await.unwrap_err();
-        assert!(!refused.is_indefinite(), "{refused}");
-        client.get_with("key", ReadMode::Local).await.unwrap_err();
-        assert!(!cluster.server(1).groups()[0].is_healthy);
-        for node in other.into_iter().chain([1]) {
-            cluster.stop(node).await;
-        }
-    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

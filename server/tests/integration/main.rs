@@ -26,6 +26,7 @@ mod failures;
 mod features;
 #[cfg(feature = "rocksdb")]
 mod filling;
+mod founding;
 mod groups;
 #[cfg(feature = "rocksdb")]
 mod groups_at_quota;
@@ -57,6 +58,8 @@ mod removed_nodes;
 mod repair;
 #[cfg(feature = "rocksdb")]
 mod scrub;
+#[cfg(feature = "rocksdb")]
+mod second_cluster;
 mod security;
 mod sessions;
 mod several_keys;

@@ -122,6 +122,7 @@ async fn a_node_with_a_cluster_of_its_own_is_not_taken_over() {
     };
     let other = Server::start_on(config, listener).await.unwrap();
     let mut of_other = Client::new(vec![address.to_string()], client_options());
+    of_other.init().await.unwrap();
     of_other.put("k", "theirs").await.unwrap();
     let mut client = cluster.client(1);
     client.put("k", "ours").await.unwrap();

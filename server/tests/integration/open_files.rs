@@ -9,6 +9,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 
 use crate::eventually::eventually;
+use crate::founding::init;
 use crate::loopback::own_address;
 use crate::timeouts::client_options;
 
@@ -38,6 +39,7 @@ impl Limited {
             .unwrap();
         let client = Client::new(vec![address.clone()], client_options());
         let mut node = Limited { process, address, client };
+        init(&node.address).await;
         eventually("the node serves", async || node.client.put("k", "v").await.ok()).await;
         node
     }

@@ -24,6 +24,7 @@ use tonic::transport::{Channel, Endpoint};
 
 use crate::cluster::{Cluster, Kind};
 use crate::eventually::{DEADLINE, eventually};
+use crate::founding::init;
 use crate::http::{ask, with_http};
 use crate::loopback::own_address;
 use crate::timeouts::client_options;
@@ -44,8 +45,8 @@ const GROWTH_MAX: u64 = 32 << 20;
 pub(crate) struct Process(Child);
 
 impl Process {
-    /// Returns its address too.
-    pub(crate) fn start(flags: &[&str]) -> (Process, String) {
+    /// Starts a cluster of one node. Returns its address too.
+    pub(crate) async fn start(flags: &[&str]) -> (Process, String) {
         let address = own_address().to_string();
         let mut command = Command::new(env!("CARGO_BIN_EXE_server"));
         command
@@ -53,7 +54,9 @@ impl Process {
             .arg(format!("--peers=1={address}"))
             .args(flags)
             .env("RUST_LOG", "warn");
-        (Process(command.spawn().unwrap()), address)
+        let process = Process(command.spawn().unwrap());
+        init(&address).await;
+        (process, address)
     }
 
     /// Resident memory in bytes.
@@ -199,7 +202,7 @@ async fn overload(frame_count: usize, clock_of: fn(&Process) -> Clock) {
     // So that what the log keeps is the same in both measurements.
     let log = ["--snapshot-entries=1000", "--set=limits.pipeline-requests=1024"];
     let flags = ["--storage=memory", "--set=limits.request-timeout=30s", &fit];
-    let (process, address) = Process::start(&[&flags[..], &log[..]].concat());
+    let (process, address) = Process::start(&[&flags[..], &log[..]].concat()).await;
     let mut admin = Client::new(vec![address.clone()], client_options());
     eventually("the node leads", async || admin.put("k", "v").await.ok()).await;
 

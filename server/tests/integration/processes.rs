@@ -12,6 +12,7 @@ use proto::kv::{PutRequest, RequestContext};
 use tonic::transport::Endpoint;
 
 use crate::eventually::eventually;
+use crate::founding::init;
 use crate::loopback::own_addresses;
 use crate::timeouts::{ELECTION_TICKS, client_options};
 
@@ -123,6 +124,7 @@ async fn another_limit_of_sessions_changes_no_history() {
             Process::start_with(directory.path(), 1, &addresses, &[&limit])
         };
         let process = start(before);
+        init(&addresses[0]).await;
         let mut client = client(&addresses);
         let session = client.open_session().await.unwrap();
         client.put("k", "old").await.unwrap();
@@ -163,6 +165,7 @@ async fn terminate_and_restart() -> Duration {
     let directory = tempfile::tempdir().unwrap();
     let addresses = own_addresses(1);
     let process = Process::start(directory.path(), 1, &addresses);
+    init(&addresses[0]).await;
     let mut client = client(&addresses);
     client.put("k", "v").await.unwrap();
     let started = Instant::now();
@@ -207,6 +210,7 @@ async fn a_damaged_state_is_refused_and_not_served() {
     let directory = tempfile::tempdir().unwrap();
     let addresses = own_addresses(1);
     let process = Process::start(directory.path(), 1, &addresses);
+    init(&addresses[0]).await;
     let mut client = client(&addresses);
     client.put("k", "v").await.unwrap();
     client.snapshot(0).await.unwrap();
@@ -234,6 +238,7 @@ async fn a_log_file_that_was_cut_is_refused() {
     let directory = tempfile::tempdir().unwrap();
     let addresses = own_addresses(1);
     let mut process = Process::start(directory.path(), 1, &addresses);
+    init(&addresses[0]).await;
     client(&addresses).put("k", "v").await.unwrap();
     process.0.kill().unwrap();
     process.0.wait().unwrap();

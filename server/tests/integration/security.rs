@@ -62,6 +62,9 @@ impl Secured {
             let listeners = Listeners { clients, peers: Some(peers), http: None };
             servers.insert(node, Server::start_with(config, listeners).await.unwrap());
         }
+        if nodes == 1 {
+            servers[&1].init().await.unwrap();
+        }
         Secured { servers, peer_addresses }
     }
 

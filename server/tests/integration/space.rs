@@ -24,7 +24,8 @@ async fn at_the_quota_only_writes_that_add_data_are_refused_until_keys_are_delet
         &format!("--data={}", directory.path().display()),
         &format!("--http={http}"),
         &format!("--set=limits.quota-bytes={}", 4 * MIB),
-    ]);
+    ])
+    .await;
     let mut client = client(std::slice::from_ref(&address));
     client.open_session().await.unwrap();
     let lease = client.grant_lease(Duration::from_secs(600)).await.unwrap().id;

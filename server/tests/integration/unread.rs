@@ -149,7 +149,7 @@ async fn unread_replies_of_every_kind_take_little_memory_and_give_way_to_other_c
     let directory = tempfile::tempdir().unwrap();
     let data = format!("--data={}", directory.path().display());
     let flags = ["--mode=single", "--set=limits.request-timeout=\"500ms\"", &data];
-    let (process, address) = Process::start(&flags);
+    let (process, address) = Process::start(&flags).await;
     let mut other =
         proto::client::Client::new(vec![address.clone()], crate::timeouts::client_options());
     eventually("the node leads", async || other.put("large", vec![7; LARGE]).await.ok()).await;

@@ -7,6 +7,7 @@ use std::process::Child;
 use proto::client::Client;
 
 use crate::eventually::eventually;
+use crate::founding::init;
 use crate::loopback::own_address;
 use crate::shell_in_namespaces;
 use crate::timeouts::client_options;
@@ -68,6 +69,7 @@ pub(crate) async fn a_full_disk_ends_the_node_and_space_brings_it_back() {
             .unwrap(),
     );
 
+    init(&address).await;
     let mut writer = client(&address);
     let value = |write: usize| format!("{write:0>VALUE_BYTES$}");
     let mut acknowledged = Vec::new();

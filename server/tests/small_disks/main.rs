@@ -7,6 +7,8 @@ mod disk_full;
 mod eventually;
 #[path = "../integration/filling.rs"]
 mod filling;
+#[path = "../integration/founding.rs"]
+mod founding;
 #[path = "../integration/loopback.rs"]
 #[expect(dead_code, reason = "the integration tests use the rest")]
 mod loopback;

@@ -10,6 +10,7 @@ use tempfile::TempDir;
 
 use crate::eventually::eventually;
 use crate::filling::{MIB, client, delete, fill, fill_patiently, noise};
+use crate::founding::init;
 use crate::loopback::own_addresses;
 use crate::shell_in_namespaces;
 
@@ -114,6 +115,9 @@ async fn start(disks_mib: &[u64]) -> (Vec<Machine>, Vec<String>) {
         machine.order("start");
         machines.push(machine);
     }
+    if let [alone] = &addresses[..] {
+        init(alone).await;
+    }
     let mut client = client(&addresses);
     eventually("node 1 leads", async || {
         let _ = client.transfer_leader(0, 1).await;
@@ -195,6 +199,7 @@ pub(crate) async fn a_disk_that_another_program_fills_stops_writes_and_a_start_o
 
     fs::remove_file(machine.on_disk("ballast")).unwrap();
     machine.order("start");
+    init(&addresses[0]).await;
     let mut client = client(&addresses);
     fill_patiently(&mut client, 2).await;
     // A node that sees the disk half full begins a flush, and would end when that fails.

@@ -37,6 +37,15 @@ impl Operators {
     }
 }
 
+/// Makes a node found its cluster, if it waits for that request.
+pub(super) async fn init(address: SocketAddr) -> Result<(), ClientError> {
+    let mut client = KvClient::new(vec![address.to_string()], ClientOptions::new());
+    if client.status().await?.awaits_init {
+        client.init().await?;
+    }
+    Ok(())
+}
+
 impl Admin for Operators {
     fn groups(&self) -> u32 {
         u32::from(self.groups)

@@ -87,6 +87,15 @@ impl Nodes for Store {
         json!({ "ids": ids, "sessions": self.options.sessions })
     }
 
+    fn form(&self, nodes: &BTreeMap<NodeId, SocketAddr>) -> BoxFuture<'_, Result<(), String>> {
+        // Several nodes list each other, and found their cluster when they have met.
+        let alone = nodes.values().next().copied().filter(|_| nodes.len() == 1);
+        Box::pin(async move {
+            let Some(address) = alone else { return Ok(()) };
+            admin::init(address).await.map_err(|error| format!("found the cluster: {error}"))
+        })
+    }
+
     fn status(&self, address: SocketAddr, patience: Duration) -> BoxFuture<'_, Option<NodeStatus>> {
         Box::pin(self.monitor.status(address, patience))
     }

@@ -47,7 +47,8 @@ pub struct ServeArgs {
     /// Address to listen on for HTTP [default: no HTTP].
     #[arg(long, value_name = "ADDRESS")]
     pub http: Option<SocketAddr>,
-    /// Every node and its address, this one included.
+    /// Every node and its address, this one included. A new node that is alone here waits for
+    /// `ctl status --init`.
     #[arg(long, value_name = "1=HOST:PORT,...", value_parser = parse_peers)]
     pub peers: Option<Peers>,
     /// Start empty, and wait to be added to a cluster.

@@ -62,6 +62,9 @@ pub trait PeerSender: Send {
     /// Reports the addresses, `host:port`, of a group's members.
     fn members(&mut self, addresses: &BTreeMap<u64, String>);
 
+    /// Reports the voters of a group; none if the group has left this node.
+    fn voters(&mut self, _group: GroupId, _voters: BTreeSet<NodeId>) {}
+
     /// Sends a snapshot in the background, and calls `done` once with the result.
     fn send_snapshot(&mut self, snapshot: OutgoingSnapshot, done: SnapshotCallback);
 }
@@ -246,6 +249,9 @@ impl CoreThread {
     }
 
     fn complete(&mut self, completion: Completion) {
+        if let Completion::LogRemoved { group } = completion {
+            self.peers.voters(group, BTreeSet::new());
+        }
         match completion {
             Completion::Persisted { numbers, bytes } => {
                 self.outbox.log_bytes -= bytes;
@@ -407,6 +413,9 @@ impl CoreThread {
     fn perform(&mut self, group: GroupId) {
         let Some(hosted) = self.groups.get_mut(group) else { return };
         let effects = hosted.take_effects();
+        if let Some(voters) = hosted.new_voters() {
+            self.peers.voters(group, voters);
+        }
         if let Some(addresses) = hosted.new_addresses() {
             self.peers.members(addresses);
         }

@@ -1,6 +1,6 @@
 //! The replicas of this node, and the requests that wait for them.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use server_core::consensus::StorageWait;
@@ -31,6 +31,8 @@ pub(super) struct Hosted {
     pub(super) snapshots: Vec<Arc<dyn SnapshotSource>>,
     /// The members' addresses that were reported last.
     announced: BTreeMap<u64, String>,
+    /// The voters that were reported last.
+    voters: Vec<u64>,
     /// The repairs that were reported last.
     repairs: Option<Repairs>,
     /// A snapshot that arrived in this turn.
@@ -84,6 +86,7 @@ impl Hosted {
             status,
             snapshots: Vec::new(),
             announced: BTreeMap::new(),
+            voters: Vec::new(),
             repairs: None,
             received: None,
             held_back,
@@ -138,6 +141,17 @@ impl Hosted {
         }
         self.announced = addresses.clone();
         Some(&self.announced)
+    }
+
+    /// The voters, if they changed since the last call. A removed replica knows no current voters.
+    pub(super) fn new_voters(&mut self) -> Option<BTreeSet<NodeId>> {
+        let is_removed = self.status.borrow().removed;
+        let voters = if is_removed { &[][..] } else { &self.replica.configuration().voters };
+        if voters == self.voters {
+            return None;
+        }
+        self.voters = voters.to_vec();
+        Some(voters.iter().copied().map(NodeId).collect())
     }
 
     /// The repairs that the replica knows of, if they changed since the last call.

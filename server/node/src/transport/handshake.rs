@@ -14,7 +14,9 @@ use super::directory::{Advertised, Directory};
 use super::meet_header::MeetHeader;
 use super::peer_links::PeerConnections;
 use crate::config::Mode;
+use crate::data_dir::DataDirError;
 use crate::metrics::{Metrics, Refused};
+use crate::origin::{Call, Origin};
 use crate::security::{ConnectionHandle, RefusalLog};
 
 /// Limit on the peers admitted since the start; once it is reached, unknown nodes are refused.
@@ -74,6 +76,8 @@ impl Introduction {
 pub struct PeerServiceConfig {
     /// This node.
     pub introduction: Introduction,
+    /// Learns of an older cluster, and of nodes that join.
+    pub origin: Arc<Origin>,
     /// The known nodes of the cluster.
     pub peers: PeerConnections,
     /// Learns the peers' addresses for clients.
@@ -144,15 +148,10 @@ impl HandshakeVerifier {
         connection: Option<&ConnectionHandle>,
     ) -> Result<Greeting, Status> {
         let Introduction { node, cluster, founders, .. } = self.introduction();
-        if founders.standing() == Standing::Bootstrapping
-            && (handshake.to, &handshake.cluster) == (node.0, cluster)
-        {
-            let (founders, named) = (Arc::clone(founders), header.cluster_id());
-            let from = NodeId(handshake.from);
-            let stored = tokio::task::spawn_blocking(move || founders.called_by(from, &named));
-            if let Ok(Err(error)) = stored.await {
-                tracing::error!("{error}");
-            }
+        let may_be_foreign = founders.standing() == Standing::Bootstrapping
+            || founders.cluster_id().is_foreign_to(&header.cluster_id());
+        if may_be_foreign && (handshake.to, &handshake.cluster) == (node.0, cluster) {
+            self.record_foreign_call(NodeId(handshake.from), &header).await;
         }
         self.check(&handshake, &header).map_err(|reason| self.refuse(reason))?;
         let Some(peer) = greeting(&handshake) else {
@@ -175,6 +174,10 @@ impl HandshakeVerifier {
             Ok(Err(error)) => return Err(self.refuse(error.to_string())),
             Err(error) => return Err(Status::internal(error.to_string())),
         }
+        if peer.standing == Standing::Joined && self.config.origin.is_new() {
+            let origin = Arc::clone(&self.config.origin);
+            store(move || origin.record_growth()).await;
+        }
         if !self.config.peers.suggest_address(peer.node, header) {
             return Err(Status::unavailable("too many addresses of peers wait to be tried"));
         }
@@ -187,6 +190,19 @@ impl HandshakeVerifier {
             connection.promote_to_peer();
         }
         Ok(peer)
+    }
+
+    /// Records a call of another cluster that takes this node for its member.
+    async fn record_foreign_call(&self, from: NodeId, header: &MeetHeader) {
+        let founders = Arc::clone(&self.introduction().founders);
+        let origin = Arc::clone(&self.config.origin);
+        let call =
+            Call { from, cluster: header.cluster_id(), had_voter_here: header.had_voter_here };
+        store(move || {
+            founders.called_by(from, &call.cluster)?;
+            origin.record_call(&founders.cluster_id(), &call)
+        })
+        .await;
     }
 
     fn check(&self, handshake: &Handshake, header: &MeetHeader) -> Result<(), String> {
@@ -265,6 +281,13 @@ impl HandshakeVerifier {
         self.config.metrics.refused(Refused::Peer);
         self.config.refusals.warn("peer", &reason);
         Status::failed_precondition(reason)
+    }
+}
+
+/// Runs a write to the data directory, and logs its error.
+async fn store(write: impl FnOnce() -> Result<(), DataDirError> + Send + 'static) {
+    if let Ok(Err(error)) = tokio::task::spawn_blocking(write).await {
+        tracing::error!("{error}");
     }
 }
 

@@ -33,6 +33,10 @@ pub(super) struct MeetHeader {
     /// Stored addresses that the sender does not dial; see `stored_addresses.rs`.
     #[prost(string, repeated, tag = "5")]
     pub(super) old_addresses: Vec<String>,
+    /// Is the receiver's id a voter in one of the sender's groups, and has that voter answered at the
+    /// address which the sender dials? See `origin.rs`.
+    #[prost(bool, tag = "6")]
+    pub(super) had_voter_here: bool,
 }
 
 impl MeetHeader {

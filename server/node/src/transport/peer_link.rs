@@ -1,6 +1,6 @@
 //! The connection to one peer: a queue, and a task that keeps a stream open and sends the queue.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
@@ -21,6 +21,7 @@ use super::handshake::{Introduction, greeting};
 use super::meet_header::MeetHeader;
 use super::stored_addresses::to_pass_on;
 use super::{FRAME_BYTES_MAX, STREAM_WINDOW_BYTES};
+use crate::data_dir::MetAddresses;
 use crate::driver::message_bytes;
 use crate::metrics::PeerMetrics;
 
@@ -35,7 +36,6 @@ const BATCH_MESSAGES_MAX: usize = 256;
 /// The size at which a frame is closed.
 const BATCH_BYTES_MAX: usize = 1 << 20;
 
-// `bootstrap::FOUNDING_WAIT` must be longer than a timeout and a backoff together.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 const BACKOFF_MIN: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_millis(500);
@@ -63,6 +63,9 @@ pub(super) struct LinkConfig {
     pub(super) at: Arc<AtomicUsize>,
     /// The address of each node in the last configuration of a group.
     pub(super) configured: watch::Receiver<BTreeMap<NodeId, String>>,
+    /// The voters of each group.
+    pub(super) voters: watch::Receiver<BTreeMap<GroupId, BTreeSet<NodeId>>>,
+    pub(super) met: Arc<MetAddresses>,
     pub(super) credentials: PeerCredentials,
     pub(super) metrics: Arc<PeerMetrics>,
 }
@@ -81,6 +84,8 @@ impl LinkConfig {
             founders,
             sender_address: address(self.introduction.node),
             receiver_address: address(self.to),
+            had_voter_here: self.voters.borrow().values().any(|it| it.contains(&self.to))
+                && self.met.contains(self.to, self.address()),
             present_address: self.own_address.clone(),
             old_addresses: to_pass_on(&self.old_addresses.borrow()),
         }
@@ -347,6 +352,7 @@ async fn connect(config: &LinkConfig) -> Result<Channel, tonic::transport::Error
 /// that is necessary.
 async fn meet(config: &LinkConfig, channel: Channel) -> Result<(), End> {
     let LinkConfig { introduction, to, .. } = config;
+    let (addresses, address) = (Arc::clone(&config.met), config.address().to_owned());
     let mut request = Request::new(introduction.handshake_for(*to));
     config.meet_header().write(request.metadata_mut());
     config.credentials.authorize(&mut request);
@@ -365,6 +371,7 @@ async fn meet(config: &LinkConfig, channel: Channel) -> Result<(), End> {
     let founders = Arc::clone(&introduction.founders);
     let met = tokio::task::spawn_blocking(move || {
         founders.admit(peer, &named, Direction::Outgoing)?;
+        addresses.insert(peer.node, address);
         founders.mark_known_to(peer.node).map_err(NotAdmitted::from)
     });
     match met.await {

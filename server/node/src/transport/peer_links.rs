@@ -1,6 +1,6 @@
 //! The connections to all peers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
 
@@ -19,6 +19,7 @@ use super::peer_link::{self, LinkConfig, LinkQueue};
 use super::snapshot_sender::{PeerEndpoints, SnapshotSender};
 use super::stored_addresses::StoredAddresses;
 use super::transfer::{Transfer, TransferOptions};
+use crate::data_dir::MetAddresses;
 use crate::driver::{OutgoingSnapshot, PeerSender, SnapshotCallback};
 use crate::metrics::Metrics;
 
@@ -36,6 +37,8 @@ pub struct PeersConfig {
     /// them. Others become known when they join a group. These addresses are tried first, whatever
     /// the groups' configurations say.
     pub peers: BTreeMap<NodeId, String>,
+    /// The addresses at which peers have answered.
+    pub met: Arc<MetAddresses>,
     /// The credentials of this node.
     pub credentials: PeerCredentials,
     /// Metrics of the messages and snapshots.
@@ -68,6 +71,8 @@ pub struct PeerLinks {
     queues: BTreeMap<NodeId, Link>,
     /// The address of each node in the last configuration of a group.
     configured: watch::Sender<BTreeMap<NodeId, String>>,
+    /// The voters of each group.
+    voters: watch::Sender<BTreeMap<GroupId, BTreeSet<NodeId>>>,
     /// Addresses that peers sent in their handshakes.
     suggestions: mpsc::Receiver<(NodeId, MeetHeader)>,
     stored: StoredAddresses,
@@ -124,6 +129,7 @@ impl PeerLinks {
             connections: connections.clone(),
             queues: BTreeMap::new(),
             configured,
+            voters: watch::Sender::default(),
             suggestions,
             stored: StoredAddresses::new(config.introduction.node, config.peers.clone()),
             runtime: Handle::current(),
@@ -177,6 +183,8 @@ impl PeerLinks {
             addresses: addresses.clone(),
             at: Arc::clone(&at),
             configured: self.configured.subscribe(),
+            voters: self.voters.subscribe(),
+            met: Arc::clone(&self.config.met),
             credentials: self.config.credentials.clone(),
             metrics: self.config.metrics.peer(peer),
         };
@@ -281,6 +289,10 @@ impl PeerSender for PeerLinks {
         });
     }
 
+    fn voters(&mut self, group: GroupId, voters: BTreeSet<NodeId>) {
+        self.voters.send_modify(|all| drop(all.insert(group, voters)));
+    }
+
     fn members(&mut self, addresses: &BTreeMap<u64, String>) {
         self.review(addresses);
         for (&node, address) in addresses {
@@ -316,7 +328,7 @@ impl PeerConnections {
     }
 
     /// The record of the cluster's founders.
-    pub fn founders(&self) -> &Founders {
+    pub fn founders(&self) -> &Arc<Founders> {
         &self.founders
     }
 

@@ -153,6 +153,7 @@ impl World {
         let inbox_end = Arc::new(TestInbox { staging, busy: busy.into(), delivered });
         let known = [SENDER, RECEIVER].map(|node| (node, "127.0.0.1:1".to_owned()));
         let peers = PeersConfig {
+            met: Arc::default(),
             introduction: introduction(RECEIVER, "test"),
             peers: known.into(),
             credentials: PeerCredentials::default(),
@@ -160,6 +161,7 @@ impl World {
         };
         let (_links, peers) = PeerLinks::start(peers).unwrap();
         let verifier = Arc::new(HandshakeVerifier::new(PeerServiceConfig {
+            origin: Arc::default(),
             introduction: introduction(RECEIVER, "test"),
             peers,
             directory: Directory::default(),

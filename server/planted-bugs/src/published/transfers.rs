@@ -1,6 +1,6 @@
 //! The bugs `snapshot-unreported` and `transfer-sticks`, of snapshots on their way between nodes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 use raft::eraftpb::Message;
@@ -8,7 +8,7 @@ use server::driver::{OutgoingSnapshot, PeerSender, SnapshotCallback};
 use server::snapshot::{
     FilePosition, ReceivedSnapshot, SnapshotError, SnapshotMeta, SnapshotSink, SnapshotStaging,
 };
-use server::types::GroupId;
+use server::types::{GroupId, NodeId};
 
 use super::Switch;
 use crate::benchmark::{SNAPSHOT_UNREPORTED, TRANSFER_STICKS};
@@ -28,6 +28,10 @@ impl PeerSender for ReportsFailures {
 
     fn members(&mut self, addresses: &BTreeMap<u64, String>) {
         self.peers.members(addresses);
+    }
+
+    fn voters(&mut self, group: GroupId, voters: BTreeSet<NodeId>) {
+        self.peers.voters(group, voters);
     }
 
     fn send_snapshot(&mut self, snapshot: OutgoingSnapshot, done: SnapshotCallback) {

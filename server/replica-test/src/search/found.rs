@@ -128,7 +128,10 @@ impl Found {
             number += 1;
             path = folder.join(format!("{name}-{number}.toml"));
         }
-        files::write_atomically(&path, self.plan.to_toml().as_bytes())?;
+        // An existing file has this plan already, and may have the user's comments.
+        if !path.exists() {
+            files::write_atomically(&path, self.plan.to_toml().as_bytes())?;
+        }
         Ok(path)
     }
 

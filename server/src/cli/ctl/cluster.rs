@@ -13,6 +13,10 @@ use super::{Answer, CtlError};
 
 #[derive(Debug, Clone, Args)]
 pub(super) struct StatusArgs {
+    /// First found a new cluster of the one endpoint, which must be alone in its --peers. Run this
+    /// once, and never from a script that starts the node.
+    #[arg(long)]
+    init: bool,
     /// The group.
     #[arg(long, default_value_t = 0)]
     group: u32,
@@ -43,6 +47,9 @@ pub(super) async fn status(
     output: &mut Output<'_>,
     err: &mut dyn Write,
 ) -> Result<Answer, CtlError> {
+    if args.init {
+        init(connect).await?;
+    }
     let mut asked = Vec::new();
     for (address, mut client) in connect.per_node_clients()? {
         let status = tokio::spawn(async move { client.status_of_group(args.group).await });
@@ -84,6 +91,20 @@ pub(super) async fn status(
         Some(error) if !is_answered => Err(error.into()),
         _ => Ok(Answer::Yes),
     }
+}
+
+/// Makes the only endpoint found its cluster.
+async fn init(connect: &ConnectArgs) -> Result<(), CtlError> {
+    if connect.per_node_clients()?.len() != 1 {
+        return Err(CtlError::Usage(
+            "--init needs exactly one endpoint, because each node would found a cluster of its own\n\
+             hint: nodes that all list each other in --peers need no --init"
+                .to_owned(),
+        ));
+    }
+    // This client retries, so the node may still be starting.
+    connect.client()?.init().await?;
+    Ok(())
 }
 
 pub(super) async fn snapshot(
@@ -140,6 +161,7 @@ fn status_json((address, status): &(String, NodeStatus)) -> Value {
             "node": status.node,
             "cluster": status.cluster,
             "cluster_id": status.cluster_id,
+            "awaits_init": status.awaits_init,
             "role": status.role,
             "term": status.term,
             "leader": status.leader,

@@ -44,11 +44,17 @@ pub(super) fn check_one_cluster(endpoints: &[Endpoint<'_>]) -> Result<(), CtlErr
     Ok(())
 }
 
-/// Names removed nodes, unfinished upgrades, and the groups with fewer voters than another group.
+/// Names nodes without a cluster, removed nodes, unfinished upgrades, and the groups with fewer voters than another group.
 pub(super) fn warnings(endpoints: &[Endpoint<'_>]) -> Vec<String> {
     let mut warnings = Vec::new();
     let mut sizes: BTreeMap<u32, GroupSize> = BTreeMap::new();
     for Endpoint { status, .. } in endpoints {
+        if status.awaits_init {
+            warnings.push(format!(
+                "node {} has no cluster yet; `ctl status --init` founds a new one",
+                status.node
+            ));
+        }
         if !status.removed_from.is_empty() {
             let groups = name_groups(&status.removed_from);
             warnings.push(format!("node {} was removed from {groups}", status.node));

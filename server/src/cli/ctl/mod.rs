@@ -95,7 +95,7 @@ enum CtlCommand {
     Group(group::GroupCommand),
     /// Move replicas until each node has its share.
     Rebalance(rebalance::RebalanceArgs),
-    /// Show how nodes see themselves and the cluster.
+    /// Show how nodes see themselves and the cluster; with --init, found a cluster of one node.
     Status(cluster::StatusArgs),
     /// Let a node take a snapshot now.
     Snapshot(cluster::SnapshotArgs),
@@ -242,7 +242,9 @@ fn hint(error: &CtlError) -> &'static str {
         None => "\nhint: do the nodes run, and are --endpoints and the TLS options right?",
         Some(ErrorKind::Unauthenticated) => "\nhint: give a token with --token-file",
         Some(ErrorKind::PermissionDenied) => "\nhint: this needs a token with another role",
-        Some(ErrorKind::NotLeader) => "\nhint: is a majority of the voters running?",
+        Some(ErrorKind::NotLeader) => {
+            "\nhint: is a majority of the voters running? `ctl status` shows the nodes"
+        }
         Some(ErrorKind::LeaseNotFound) => "\nhint: grant one with `ctl lease grant`",
         Some(ErrorKind::SpansGroups) => {
             "\nhint: with several groups there are no watches, a transaction needs keys of one \

@@ -48,6 +48,9 @@ impl Nodes {
             nodes.lines.insert(*node, line);
             nodes.start(*node);
         }
+        if ids.len() == 1 {
+            run(&format!("ctl --endpoints {} --timeout 60s status --init", nodes.endpoints()), 0);
+        }
         nodes
     }
 

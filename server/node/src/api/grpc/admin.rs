@@ -1,5 +1,6 @@
 //! The gRPC service `Admin` for operators.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use proto::admin::GroupSize;
@@ -7,12 +8,13 @@ use proto::admin::admin_server::{Admin, AdminServer};
 use proto::admin::change_members_request::Change;
 use proto::admin::{
     AbortGroupRequest, AbortGroupResponse, AddGroupRequest, AddGroupResponse, AddMember,
-    ChangeMembersRequest, ChangeMembersResponse, DieRequest, DieResponse, Group, ListGroupsRequest,
-    ListGroupsResponse, ListMembersRequest, ListMembersResponse, Member, RebalanceRequest,
-    RebalanceResponse, ReplaceMember, SnapshotRequest, SnapshotResponse, StatusRequest,
-    StatusResponse, TransferLeaderRequest, TransferLeaderResponse,
+    ChangeMembersRequest, ChangeMembersResponse, DieRequest, DieResponse, Group, InitRequest,
+    InitResponse, ListGroupsRequest, ListGroupsResponse, ListMembersRequest, ListMembersResponse,
+    Member, RebalanceRequest, RebalanceResponse, ReplaceMember, SnapshotRequest, SnapshotResponse,
+    StatusRequest, StatusResponse, TransferLeaderRequest, TransferLeaderResponse,
 };
 use proto::kv::ErrorKind;
+use server_core::bootstrap::FoundError;
 use server_core::replica::{MemberChange, MemberRole, MemberStatus, Repairs};
 use server_core::types::{GroupId, NodeId, Role};
 use tonic::{Request, Response, Status};
@@ -68,6 +70,7 @@ impl Admin for AdminService {
             wall_clock: wall_clock(),
             cluster_id: cluster.is_known().then(|| cluster.to_string()),
             command_version: Some(config.metrics.command_version.get()),
+            awaits_init: self.0.connections.founders().awaits_request(),
             ..StatusResponse::default()
         };
         for group in self.0.node.groups() {
@@ -100,6 +103,24 @@ impl Admin for AdminService {
             ..about_node
         };
         Ok(Response::new(status))
+    }
+
+    async fn init(&self, _request: Request<InitRequest>) -> Result<Response<InitResponse>, Status> {
+        let founders = Arc::clone(self.0.connections.founders());
+        let founded = tokio::task::spawn_blocking(move || {
+            founders.found_alone().map(|()| founders.cluster_id().to_string())
+        });
+        let in_doubt = |message: String| {
+            let refusal = Refusal::definite(ErrorKind::Uncertain, message);
+            self.0.status_of(Refusal { indefinite: true, ..refusal })
+        };
+        match founded.await.map_err(|error| in_doubt(error.to_string()))? {
+            Ok(cluster_id) => Ok(Response::new(InitResponse { cluster_id })),
+            Err(FoundError::Keep(error)) => Err(in_doubt(error.to_string())),
+            Err(
+                error @ (FoundError::Claimed(_) | FoundError::NotAlone(_) | FoundError::Joins(_)),
+            ) => Err(self.invalid(error.to_string())),
+        }
     }
 
     async fn list_members(

@@ -236,6 +236,7 @@ async fn status<K: Kv, A: Admin>(
         "node": node.node,
         "cluster": node.cluster,
         "cluster_id": node.cluster_id,
+        "awaits_init": node.awaits_init,
         "version": node.version,
         "command_version": node.command_version,
         "storage": node.storage,
