@@ -80,8 +80,13 @@ pub(crate) fn is_foreign_run(path: &Path) -> bool {
 
 /// Reads a small file that a person may have typed, in any encoding that a history may have.
 pub(crate) fn read_text(path: &Path) -> anyhow::Result<String> {
+    /// Enough for [`decode_text`] to refuse an endless file, also in UTF-16.
+    const BYTES_MAX: u64 = 129 << 20;
     let reading = || format!("cannot read {}", path.display());
-    decode_text(&std::fs::read(path).with_context(reading)?).with_context(reading)
+    let mut bytes = Vec::new();
+    let file = std::fs::File::open(path).with_context(reading)?;
+    std::io::copy(&mut std::io::Read::take(file, BYTES_MAX), &mut bytes).with_context(reading)?;
+    decode_text(&bytes).with_context(reading)
 }
 
 impl Source {

@@ -181,7 +181,8 @@ fn measure(runs: &ChildRuns, seeds: &SeedSweep<'_>, file: &Path) -> anyhow::Resu
         let scenario = Scenario::read(file)?;
         let old = scenario.finding.unwrap_or_default();
         let new = Identity { rate: Some(repeated.rate), ..old.clone() };
-        let mut text = std::fs::read_to_string(file)?;
+        // UTF-8 keeps its line ends, so that the rate is the only change of the file.
+        let mut text = std::fs::read_to_string(file).or_else(|_| systems::read_text(file))?;
         if seeds.spec.is_simulated() && scenario.options.get("world").is_none_or(|it| it == "real")
         {
             let mut options = scenario.options.clone();

@@ -31,9 +31,10 @@ pub fn printable(text: &str) -> String {
     escaped(text, &["\n", "\t"], false)
 }
 
-/// Escapes all control characters, so that a text cannot add a line of its own.
+/// Escapes all control characters, so that a text cannot add a line of its own. The hint of a quoted error
+/// follows after a semicolon.
 pub fn one_line(text: &str) -> String {
-    escaped(text, &[], false)
+    escaped(&text.replace("\nhint: ", "; hint: "), &[], false)
 }
 
 /// Whether a character steers a terminal, breaks a line, turns the direction of text, or is forbidden
@@ -91,6 +92,7 @@ mod tests {
         let line = one_line(text);
         assert_eq!(line, r"a\u001b[2J\r\n\t\u007f\u009b\u2028\u202e\uffffé");
         assert_eq!(serde_json::from_str::<String>(&format!("\"{line}\"")).unwrap(), text);
+        assert_eq!(one_line("no space\nhint: free some"), "no space; hint: free some");
         assert_eq!(printable("a\tb\n\x1b[0m"), "a\tb\n\\u001b[0m");
     }
 

@@ -45,7 +45,7 @@ impl KeptPlan {
     /// entry in `accepted`. `None` if `given` names something else.
     pub(crate) fn find(given: &Path, accepted: &AcceptedFile) -> Option<anyhow::Result<KeptPlan>> {
         let file = file_of(given);
-        let (text, origin, link) = match std::fs::read_to_string(&file) {
+        let (text, origin, link) = match systems::read_text(&file) {
             // No scenario has this key.
             Ok(text) if text.lines().any(|it| it.trim().starts_with("faults-ms")) => {
                 (text, file, None)
@@ -169,7 +169,8 @@ impl KeptPlan {
         tally.add(Exit::Invalid);
         found.measure(threads(args.jobs), Some(args.budget));
         user_file::edit(&self.origin, || {
-            let text = std::fs::read_to_string(&self.origin)?;
+            let text = std::fs::read_to_string(&self.origin)
+                .or_else(|_| systems::read_text(&self.origin))?;
             user_file::update_table(&text, |root| Some(root), [&self.plan, &found.plan])
         })?;
         let rate = rate(&found.plan).unwrap_or_default();

@@ -173,7 +173,8 @@ enum Structure {
 }
 
 fn structure(text: &str) -> Structure {
-    let mut signs = text.chars().filter(|sign| !sign.is_whitespace()).peekable();
+    let lines = text.lines().filter(|line| !is_blank(line.trim()));
+    let mut signs = lines.flat_map(str::chars).filter(|sign| !sign.is_whitespace()).peekable();
     let is_list = signs.next_if_eq(&'[').is_some();
     match (signs.next(), signs.next()) {
         (None, _) | (Some('{'), None) => Structure::Continues,

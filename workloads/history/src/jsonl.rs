@@ -116,10 +116,12 @@ impl<R: BufRead> JsonlReader<R> {
     /// Reads the next line into the buffer. Returns false at the end.
     fn next_line(&mut self) -> Result<bool, ReadError> {
         self.buffer.clear();
-        if self.line == 0 {
+        // Comments may precede the first event, whose line decides the layout.
+        if self.position == 0 && self.objects.is_none() {
+            let line = self.line + 1;
             let beginning = self.source.fill_buf();
-            let beginning = beginning.map_err(|source| ReadError::Io { line: 1, source })?;
-            self.objects = is_multiline(beginning).then(Objects::new);
+            let beginning = beginning.map_err(|source| ReadError::Io { line, source })?;
+            self.objects = is_multiline(beginning).then(|| Objects::new(line));
         }
         if self.objects.is_some() {
             return self.next_object();

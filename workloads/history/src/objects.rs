@@ -46,9 +46,9 @@ pub(super) fn is_multiline(beginning: &[u8]) -> bool {
 }
 
 impl Objects {
-    /// The beginning of a text.
-    pub(super) fn new() -> Self {
-        Self { line: 1, is_in_array: false, object: Vec::new(), first_line: 1 }
+    /// The beginning of a text, which is at this line of its file.
+    pub(super) fn new(line: u64) -> Self {
+        Self { line, is_in_array: false, object: Vec::new(), first_line: line }
     }
 
     /// Reads up to the end of the next object.
@@ -56,6 +56,7 @@ impl Objects {
         self.object.clear();
         self.first_line = self.line;
         let (mut depth, mut is_text, mut is_escaped) = (0_usize, false, false);
+        let (mut is_comment, mut has_slash) = (false, false);
         loop {
             let chunk = source.fill_buf()?;
             if chunk.is_empty() {
@@ -67,8 +68,19 @@ impl Objects {
                 used += 1;
                 self.line += u64::from(byte == b'\n');
                 if depth == 0 {
+                    let follows_slash = std::mem::take(&mut has_slash);
                     match byte {
-                        b' ' | b'\t' | b'\r' | b'\n' => continue,
+                        b'/' if follows_slash => is_comment = true,
+                        _ if follows_slash => {
+                            self.first_line = self.line - u64::from(byte == b'\n');
+                            found = Some(Part::Other(b'/'));
+                            break;
+                        }
+                        b'\n' => is_comment = false,
+                        _ if is_comment => {}
+                        b'#' | b';' => is_comment = true,
+                        b'/' => has_slash = true,
+                        b' ' | b'\t' | b'\r' => continue,
                         // Some programs end each line with a comma, also outside an array.
                         b',' => continue,
                         b'[' if !self.is_in_array => self.is_in_array = true,
@@ -122,7 +134,7 @@ mod tests {
         let text = "[ {\"a\":\"}]\\\"\"},{\"b\":[{}]}\n,{\n\"c\":1\n}]\n {}";
         for buffer in 1..text.len() {
             let mut source = BufReader::with_capacity(buffer, Cursor::new(text));
-            let mut objects = Objects::new();
+            let mut objects = Objects::new(1);
             let mut found = Vec::new();
             while objects.next(&mut source).unwrap() == Part::Object {
                 let object = String::from_utf8(objects.object.clone()).unwrap();
@@ -136,7 +148,7 @@ mod tests {
 
     #[test]
     fn what_is_no_object_is_told() {
-        let part = |text: &str| Objects::new().next(&mut Cursor::new(text)).unwrap();
+        let part = |text: &str| Objects::new(1).next(&mut Cursor::new(text)).unwrap();
         assert_eq!(part("[1]"), Part::Other(b'1'));
         assert_eq!(part("[{\"a\":"), Part::Truncated);
         assert_eq!(part("["), Part::Truncated);

@@ -33,16 +33,35 @@ pub(super) fn unpack(mut source: Source<'_>) -> Result<Source<'_>, ReadError> {
 
 /// Decodes a small file as a history would be. Its lines end with a newline alone.
 pub fn decode_text(bytes: &[u8]) -> Result<String, ReadError> {
-    let mut text = String::new();
-    let read = unpack(Box::new(bytes))?.take(EVENT_BYTES_MAX as u64).read_to_string(&mut text);
-    match read.map_err(|source| ReadError::Io { line: 1, source })? {
-        EVENT_BYTES_MAX.. => Err(ReadError::Malformed {
-            line: 1,
-            column: 1,
-            expected: format!("a text of at most {} MiB", EVENT_BYTES_MAX >> 20),
-            got: "a longer one".to_owned(),
-        }),
-        _ => Ok(text.replace("\r\n", "\n").replace('\r', "\n")),
+    const ENCODINGS: &str = "text in UTF-8, or in UTF-16 with a byte-order mark";
+    let malformed = |before: &[u8], expected: &str, got: &str| ReadError::Malformed {
+        line: 1 + before.iter().filter(|byte| **byte == b'\n').count() as u64,
+        column: 1 + before.iter().rev().take_while(|byte| **byte != b'\n').count(),
+        expected: expected.to_owned(),
+        got: got.to_owned(),
+    };
+    let mut decoded = Vec::new();
+    let read = unpack(Box::new(bytes)).and_then(|text| {
+        let read = text.take(EVENT_BYTES_MAX as u64).read_to_end(&mut decoded);
+        read.map_err(|source| ReadError::Io { line: 1, source })
+    });
+    match read {
+        Ok(EVENT_BYTES_MAX..) => {
+            let expected = format!("a text of at most {} MiB", EVENT_BYTES_MAX >> 20);
+            Err(malformed(&[], &expected, "a longer one"))
+        }
+        Ok(_) => match str::from_utf8(&decoded) {
+            Ok(text) => Ok(text.replace("\r\n", "\n").replace('\r', "\n")),
+            Err(error) => {
+                let before = &decoded[..error.valid_up_to()];
+                Err(malformed(before, ENCODINGS, "another encoding, such as Windows-1252"))
+            }
+        },
+        // The bytes are in memory, so only their decompression can fail.
+        Err(ReadError::Io { source, .. }) => {
+            Err(malformed(&decoded, ENCODINGS, &format!("a damaged gzip file ({source})")))
+        }
+        Err(_) => Err(malformed(&[], ENCODINGS, "binary data, or UTF-16 without that mark")),
     }
 }
 

@@ -43,7 +43,7 @@ pub enum ScenarioError {
     Read {
         /// The file.
         path: PathBuf,
-        /// The error of the operating system.
+        /// The reason, such as a missing file, its size or its encoding.
         source: std::io::Error,
     },
     /// The file has invalid content.
@@ -89,8 +89,7 @@ impl Scenario {
 
     /// Reads a file, or a built-in scenario.
     pub fn read(path: &Path) -> Result<Scenario, ScenarioError> {
-        // A simulated run reads its scenario too, so other system calls here would move all its times.
-        let text = match (std::fs::read_to_string(path), bundled::scenario(path)) {
+        let text = match (systems::read_text(path), bundled::scenario(path)) {
             (Ok(text), _) => text,
             (Err(_), Some(text)) if !path.exists() => text.to_owned(),
             (Err(source), _) => {
@@ -161,6 +160,23 @@ pub(super) mod tests {
         let path = folder.path().join("x.toml");
         std::fs::write(&path, text).unwrap();
         Scenario::read(&path)
+    }
+
+    #[test]
+    fn a_file_may_be_in_utf_16_and_a_refusal_names_the_encoding_or_the_size() {
+        let read = |bytes: &[u8]| {
+            let file = tempfile::NamedTempFile::new().unwrap();
+            std::fs::write(&file, bytes).unwrap();
+            Scenario::read(file.path()).map_err(|error| error.to_string())
+        };
+        let wide = "\u{feff}format = 1\r\nabout = 'ö'".encode_utf16().flat_map(u16::to_le_bytes);
+        let wide = Vec::from_iter(wide);
+        assert_eq!(read(&wide).unwrap().about, "ö");
+        assert!(read(&wide[2..]).unwrap_err().contains("UTF-16 without that mark"));
+        let refusal = read(b"format = 1\n# Gr\xf6\xdfe").unwrap_err();
+        assert!(refusal.contains("line 2, column 5: expected text in UTF-8"), "{refusal}");
+        let endless = Scenario::read("/dev/zero".as_ref()).unwrap_err().to_string();
+        assert!(endless.contains("4 MiB"), "{endless}");
     }
 
     #[test]

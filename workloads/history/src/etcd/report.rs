@@ -238,7 +238,7 @@ pub(super) fn read(mut source: Source<'_>) -> Result<Report, ReadError> {
         watch: Option<IgnoredAny>,
     }
 
-    let mut objects = Objects::new();
+    let mut objects = Objects::new(1);
     let mut report = Report::default();
     loop {
         let part = objects.next(&mut source);

@@ -26,6 +26,30 @@ fn check(text: &str, expect: Expect) {
 }
 
 #[test]
+fn comments_before_and_within_a_json_array() {
+    let text = r#"# recorded by hand
+// twice
+[
+  // the first {event}
+  {"process": 0, "type": "invoke", "f": "read"},
+  # its answer
+  {"process": 0, "type": "ok", "f": "read", "value": "//"}
+]
+"#;
+    check(
+        text,
+        expect![[r#"
+            Jsonl
+            0 Invoke read null
+            0 Ok read "//"
+        "#]],
+    );
+    let broken = text.replace("# its", "/ its");
+    let error = crate::jsonl::read_events(broken.as_bytes(), TruncatedTail::Refuse).unwrap_err();
+    assert!(error.to_string().starts_with("line 6,"), "{error}");
+}
+
+#[test]
 fn logs_of_jepsen() {
     check(
         "INFO  jepsen.util - 4\t:invoke\t:read\tnil
