@@ -60,7 +60,7 @@ pub use self::library::{Registry, main_with};
 pub mod internal {
     pub use runner::host::set_commit;
 
-    pub use crate::cli::guarded;
+    pub use crate::cli::stoppable;
     pub use crate::library::before_main;
 }
 

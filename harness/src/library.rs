@@ -26,7 +26,7 @@ use workloads::checker::CheckerInfo;
 use workloads::history::effect::{Effect, Effects};
 use workloads::workload::{Interface, Workload};
 
-use crate::cli::{guarded, unreadable_run};
+use crate::cli::{guarded, stoppable, unreadable_run};
 
 /// The clients, workloads and checkers that a program adds to the built-in ones.
 ///
@@ -154,7 +154,7 @@ pub fn before_main(registry: fn() -> Registry) {
         let _ = signal(Signal::SIGPIPE, SigHandler::SigIgn);
     }
     std::process::exit(match task {
-        Ok(task) => guarded(|| work_for_parent(registry(), &task)),
+        Ok(task) => stoppable(|| work_for_parent(registry(), &task)),
         Err(_) => main_with(registry()),
     });
 }

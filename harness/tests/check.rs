@@ -5,7 +5,6 @@ mod cpu_time;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
 
 use expect_test::{Expect, expect};
 
@@ -512,37 +511,4 @@ fn budgets_are_kept() {
         dir.run(&["check", "stale.jsonl", "--model", "register", "--memory-budget", "1KiB"]);
     assert_eq!(ended.code, 2, "{}", ended.stdout);
     assert!(ended.stdout.contains("memory budget"), "{}", ended.stdout);
-}
-
-#[test]
-fn ctrl_c_gives_what_is_known() {
-    let dir = TestFolder::new();
-    // This stdin never delivers anything, so the check would wait for ever.
-    let mut child = dir
-        .command(&["check", "-", "--model", "register", "--budget", "10m"])
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
-    let pid = child.id();
-    let blocked = || {
-        let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
-        let line =
-            status.lines().find_map(|line| line.strip_prefix("SigBlk:\t")).map(str::to_owned);
-        line.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).unwrap_or(0)
-    };
-    let deadline = Instant::now() + Duration::from_secs(30);
-    while blocked() & 0b10 == 0 {
-        assert!(Instant::now() < deadline, "it never waits for SIGINT");
-        std::thread::park_timeout(Duration::from_millis(5));
-    }
-    let pid = nix::unistd::Pid::from_raw(i32::try_from(pid).unwrap());
-    nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGINT).unwrap();
-    let stdin = child.stdin.take();
-    let output = child.wait_with_output().unwrap();
-    drop(stdin);
-    assert_eq!(output.status.code(), Some(2));
-    let stdout = String::from_utf8(output.stdout).unwrap();
-    assert!(stdout.contains("stopped by Ctrl-C"), "{stdout}");
 }

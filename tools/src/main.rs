@@ -40,5 +40,5 @@ fn main() {
         std::process::exit(harness::main());
     }
     let tool = Tool::parse();
-    std::process::exit(harness::internal::guarded(|| Ok(tool.run()?.exit_code())));
+    std::process::exit(harness::internal::stoppable(|| Ok(tool.run()?.exit_code())));
 }

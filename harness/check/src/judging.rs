@@ -1,7 +1,6 @@
 //! Reads and checks one history, and verifies the result if requested.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, anyhow};
@@ -14,9 +13,9 @@ use workloads::history::{Operation, Process, Recording};
 
 use crate::checker::Checker;
 use crate::history::Source;
-use crate::interrupt::STOPPED;
 use crate::memory;
 use crate::promise::Part;
+use crate::spending::STOPPED;
 use crate::spending::{Ended, Spending, run_with_watchdog};
 
 /// A history to check, with the options of the check.
@@ -84,10 +83,10 @@ pub(crate) struct Spent {
 }
 
 /// Executes a job within its budgets.
-pub(crate) fn run_check_job(job: &Job, interrupted: &Arc<AtomicBool>) -> anyhow::Result<Judged> {
+pub(crate) fn run_check_job(job: &Job) -> anyhow::Result<Judged> {
     memory::forget_peak();
     let cpu = memory::cpu_time();
-    let spending = Arc::new(Spending::begin(job.time, job.memory, Arc::clone(interrupted)));
+    let spending = Arc::new(Spending::begin(job.time, job.memory));
     let name = job.source.name();
     let theirs = job.clone();
     let work = move |spending: &Spending| read_and_judge(&theirs, spending, cpu);
@@ -106,7 +105,7 @@ pub(crate) fn run_check_job(job: &Job, interrupted: &Arc<AtomicBool>) -> anyhow:
             left_behind: true,
         },
     };
-    judged.doubt_valid(interrupted.load(Ordering::Relaxed));
+    judged.doubt_valid(record::stop::is_requested());
     if let Some(part) = job.part {
         judged.check = part.labelled(judged.check);
     }

@@ -19,7 +19,6 @@ mod drawing;
 mod faults;
 mod history;
 mod initial;
-mod interrupt;
 mod judging;
 mod manifest;
 mod manifest_rows;

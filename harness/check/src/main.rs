@@ -14,6 +14,7 @@ struct Cli {
 }
 
 fn main() {
+    record::stop::listen_and_tell();
     let tally = match Cli::try_parse() {
         Ok(Cli { args }) => check::commands::check(&args, env!("CARGO_PKG_VERSION"))
             .unwrap_or_else(|error| {

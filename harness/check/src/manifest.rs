@@ -15,8 +15,8 @@ use workloads::plural::format_count;
 
 use crate::args::CheckArgs;
 use crate::history::read_text;
-use crate::interrupt::STOPPED;
 use crate::manifest_rows::{Row, rows};
+use crate::spending::STOPPED;
 
 /// The expected verdict from tools that only search for anomalies, and do not prove that there is none.
 const NOT_FOUND: &str = "no-anomaly-found";
@@ -108,7 +108,7 @@ fn ask(args: &CheckArgs, file: &Path, row: &Row) -> anyhow::Result<Answer> {
         .arg("--")
         .arg(file)
         .stdin(Stdio::null());
-    let ended = command.output().context("cannot start this program")?;
+    let ended = record::stop::output(&mut command).context("cannot start this program")?;
     let report: Value = serde_json::from_slice(&ended.stdout).unwrap_or(Value::Null);
     let number = |name: &str| report["spent"][name].as_f64().unwrap_or(0.0);
     let stderr = String::from_utf8_lossy(&ended.stderr);

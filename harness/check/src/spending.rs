@@ -2,7 +2,7 @@
 
 use std::io::{IsTerminal, Write};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::time::{Duration, Instant};
 
@@ -10,7 +10,6 @@ use record::output;
 use workloads::checker::Budget;
 use workloads::plural;
 
-use super::interrupt::STOPPED;
 use super::memory;
 
 /// Interval of the measurements.
@@ -25,6 +24,8 @@ const GRACE: Duration = Duration::from_millis(250);
 const FREEING_A_GIBIBYTE: Duration = Duration::from_secs(8);
 /// Time for a checker to stop after Ctrl-C.
 const GRACE_INTERRUPTED: Duration = Duration::from_secs(1);
+/// The reason of a verdict that is unknown because of a signal.
+pub(crate) const STOPPED: &str = "stopped by Ctrl-C";
 
 /// A budget of time and memory that starts now.
 pub(crate) struct Spending {
@@ -35,7 +36,6 @@ pub(crate) struct Spending {
     resident: AtomicUsize,
     /// Time of the checker's last own measurement, in milliseconds since `began`.
     measured: AtomicU64,
-    interrupted: Arc<AtomicBool>,
     /// Number of events read so far; the highest bit is set when all are read.
     events: AtomicU64,
 }
@@ -43,14 +43,13 @@ pub(crate) struct Spending {
 const ALL_READ: u64 = 1 << 63;
 
 impl Spending {
-    pub(crate) fn begin(time: Duration, memory: usize, interrupted: Arc<AtomicBool>) -> Spending {
+    pub(crate) fn begin(time: Duration, memory: usize) -> Spending {
         Spending {
             began: Instant::now(),
             time,
             memory,
             resident: AtomicUsize::new(memory::resident_bytes()),
             measured: AtomicU64::new(0),
-            interrupted,
             events: AtomicU64::new(0),
         }
     }
@@ -101,7 +100,7 @@ impl Spending {
 
 impl Budget for Spending {
     fn exhausted(&self, bytes: usize) -> Option<String> {
-        if self.interrupted.load(Ordering::Relaxed) {
+        if record::stop::is_requested() {
             return Some(STOPPED.to_owned());
         }
         // On a busy machine the supervising thread may be late with its measurement.
@@ -155,7 +154,7 @@ pub(crate) fn run_with_watchdog<T: Send + 'static>(
         if let Some(spent) = spending.overrun() {
             return Ok(Ended::LeftBehind(spent));
         }
-        if spending.interrupted.load(Ordering::Relaxed)
+        if record::stop::is_requested()
             && interrupted.get_or_insert_with(Instant::now).elapsed() > GRACE_INTERRUPTED
         {
             return Ok(Ended::LeftBehind(STOPPED.to_owned()));
@@ -210,11 +209,7 @@ mod tests {
     #[test]
     fn a_checker_that_uses_much_memory_has_to_stop_earlier() {
         let spending = |resident: usize, elapsed: Duration| {
-            let mut spending = Spending::begin(
-                Duration::from_secs(60),
-                usize::MAX,
-                Arc::new(AtomicBool::new(false)),
-            );
+            let mut spending = Spending::begin(Duration::from_secs(60), usize::MAX);
             spending.resident = AtomicUsize::new(resident);
             spending.began = Instant::now().checked_sub(elapsed).expect("the machine runs longer");
             spending.exhausted(0)

@@ -210,7 +210,7 @@ fn attach(
         Some(_) => command.current_dir(&folder).args(["-batch", "-ex", "generate-core-file core"]),
         None => command.args(["-ex", "frame"]),
     };
-    let status = command.args(&args.gdb).status().context("cannot run gdb")?;
+    let status = run_gdb(command.args(&args.gdb)).context("cannot run gdb")?;
     if !status.success() {
         bail!("gdb ended with {status}");
     }
@@ -223,6 +223,22 @@ fn attach(
         output::result(&format!("wrote {}\n", core.display()));
     }
     Ok(Tally::single_success())
+}
+
+/// Runs gdb to its end, or until this process is asked to stop. Ctrl-C is meant for gdb meanwhile.
+fn run_gdb(command: &mut Command) -> std::io::Result<std::process::ExitStatus> {
+    let mut gdb = command.spawn()?;
+    let _helper = record::stop::Helper::new(&gdb);
+    // SAFETY: SIG_IGN runs no code.
+    unsafe { libc::signal(libc::SIGINT, libc::SIG_IGN) };
+    while !record::stop::is_requested() {
+        if let Some(status) = gdb.try_wait()? {
+            return Ok(status);
+        }
+        std::thread::sleep(record::stop::POLL_INTERVAL);
+    }
+    gdb.kill()?;
+    gdb.wait()
 }
 
 #[cfg(test)]

@@ -49,6 +49,11 @@ pub fn run(
     if let Some(name) = program.name {
         command.arg0(name);
     }
+    // The program must not outlive this process, but may finish its output.
+    // SAFETY: prctl is async-signal-safe.
+    unsafe {
+        command.pre_exec(|| Ok(nix::sys::prctl::set_pdeathsig(nix::sys::signal::SIGTERM)?));
+    }
     let status = command
         .args(arguments)
         .env(ENDPOINTS, endpoints.join(","))

@@ -58,7 +58,7 @@ pub use conditions::{
 };
 pub use doctor::{missing_in_container, render_report};
 pub use process::image::find_program;
-pub use record::{NodeId, hosts, output};
+pub use record::{NodeId, hosts, output, stop};
 
 /// The first argument with which the harness only enters an image, and then replaces itself with a
 /// program there.
@@ -228,6 +228,10 @@ pub trait ProcessControl: Send + Sync {
     fn take_signalled_children(&self, _node: NodeId) -> Vec<SignalledChild> {
         Vec::new()
     }
+
+    /// Traces the processes from now on, so that [`ProcessControl::crash_stack`] knows their stacks. Tracing can
+    /// interrupt their system calls. A simulation has the stacks without this call.
+    fn record_crash_stacks(&self) {}
 
     /// The stack of the last process that died of this crash signal since the node's start, if the platform saw it.
     /// `program` is the name of the process; `None` stands for any.

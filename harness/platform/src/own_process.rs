@@ -1,4 +1,4 @@
-//! The process of the harness itself: its binary and its signals.
+//! The binary of the harness itself.
 
 use std::path::PathBuf;
 use std::sync::OnceLock;
@@ -22,15 +22,4 @@ pub fn own_binary() -> PathBuf {
 pub fn pin_own_binary() -> PathBuf {
     let path = own_binary();
     PINNED.get_or_init(|| path).clone()
-}
-
-/// Whether this process ignores SIGHUP, so that it survives its terminal (`nohup`). A blocked
-/// signal arrives even if it is ignored, so callers that wait for SIGHUP must check this.
-pub fn hangup_is_ignored() -> bool {
-    let mut current = std::mem::MaybeUninit::<libc::sigaction>::zeroed();
-    // SAFETY: without a new action the call only fills `current`, whose all-zero value is valid.
-    unsafe {
-        libc::sigaction(libc::SIGHUP, std::ptr::null(), current.as_mut_ptr());
-        current.assume_init().sa_sigaction == libc::SIG_IGN
-    }
 }

@@ -109,6 +109,7 @@ pub fn run_keeping(argv: &[String], timeout: Duration, bytes_max: usize) -> io::
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()?;
+    let _helper = crate::stop::Helper::new(&child);
     let mut stdout = Output::new(child.stdout.take(), bytes_max);
     let mut stderr = Output::new(child.stderr.take(), OUTPUT_BYTES_MAX);
     let deadline = Instant::now() + timeout;

@@ -1,4 +1,4 @@
-//! Names and records that appear in the files of a run, and output for people.
+//! Names and records that appear in the files of a run, output for people, and their request to stop.
 //!
 //! The crates that make runs and those that read them share these types. A program that only reads
 //! runs therefore needs none of the crates that make them.
@@ -11,6 +11,7 @@ pub mod output;
 pub mod program;
 mod read_mode;
 pub mod refusal;
+pub mod stop;
 
 pub use fault::{
     EVENT, FaultOutcome, FaultRecord, HEAL_BEGAN, OPTIONAL, QUORUM_LEFT_IN_GROUP, replace_or_push,

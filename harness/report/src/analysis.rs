@@ -123,7 +123,8 @@ pub fn analyze_with_metrics<'a>(
         let is_broken = folder.is_some_and(|folder| folder.join(CONTROL_FILE).exists());
         checks.retain(|check| counts_in_control(run, check, is_broken));
     }
-    let (checks, waived) = run.checklist.reconcile_checks(checks);
+    let (mut checks, waived) = run.checklist.reconcile_checks(checks);
+    crate::withdrawal::apply(run, facts, &mut checks, &mut recovery);
     let verdict = checks.iter().map(|check| check.verdict).max().unwrap_or(Verdict::Unknown);
     let mut results = Results {
         format: FORMAT,

@@ -17,6 +17,7 @@ pub const COMMANDS: &str = "commands";
 pub const COMPLETE: &str = "complete";
 pub const CONTROL: &str = "control";
 pub const CRASH: &str = "crash";
+pub const DISK_SPACE: &str = "disk-space";
 pub const DURABILITY: &str = "durability";
 pub const ENDS: &str = "ends";
 pub const EVENTS: &str = "events";
@@ -32,11 +33,12 @@ pub const RATE_PROBE: &str = "rate-probe";
 pub const REPLICAS: &str = "replicas";
 pub const STARVED: &str = "starved";
 pub const TERMS: &str = "terms";
+pub const TRACED: &str = "traced";
 pub const UPGRADE: &str = "upgrade";
 
 /// The kinds of check that look at the run itself. Any other check looks at the history of a workload,
 /// and has the name of its property, such as `linearizable`.
-pub const OF_RUN: [&str; 25] = [
+pub const OF_RUN: [&str; 27] = [
     AGREEMENT,
     ASSERTIONS,
     BASELINE,
@@ -46,6 +48,7 @@ pub const OF_RUN: [&str; 25] = [
     COMPLETE,
     CONTROL,
     CRASH,
+    DISK_SPACE,
     DURABILITY,
     ENDS,
     EVENTS,
@@ -61,6 +64,7 @@ pub const OF_RUN: [&str; 25] = [
     REPLICAS,
     STARVED,
     TERMS,
+    TRACED,
     UPGRADE,
 ];
 

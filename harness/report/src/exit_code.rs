@@ -36,7 +36,7 @@ pub const HARNESS_FAILURE: i32 = 255;
 /// The programs could not be tested, so `git bisect run` skips their commit.
 pub const UNTESTABLE: i32 = 125;
 /// The second Ctrl-C: the run was abandoned at once. Also a shard that was stopped.
-pub const INTERRUPTED_TWICE: i32 = 130;
+pub const INTERRUPTED_TWICE: i32 = record::stop::ABANDONED;
 
 /// [`Tally::search`] passes if at most one in this many runs has no verdict.
 const SEARCH_TOLERANCE: u64 = 10;

@@ -47,6 +47,7 @@ pub mod shown;
 pub mod stdout;
 pub mod terminal;
 pub mod trace;
+pub mod withdrawal;
 pub mod words;
 
 pub use logs::{log_level, log_lines, log_text};

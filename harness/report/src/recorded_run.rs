@@ -72,6 +72,9 @@ pub enum ReadRunError {
     },
 }
 
+/// The empty file that a run creates as soon as the machine's disk is too full.
+pub const DISK_WAS_TOO_FULL: &str = "disk-was-too-full";
+
 /// The files of a run.
 #[derive(Debug)]
 pub struct RecordedRun {
@@ -104,6 +107,7 @@ impl RecordedRun {
                 ..RunFacts::default()
             },
         };
+        facts.was_disk_too_full |= folder.join(DISK_WAS_TOO_FULL).exists();
         // Older runs have no such file.
         let path = folder.join("roles.jsonl");
         if path.exists() {

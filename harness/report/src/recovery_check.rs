@@ -36,7 +36,7 @@ pub(crate) fn judge(
 
     let Some(probed_from) = facts.final_heal else {
         let reason = match facts.interrupted {
-            true => "the run was stopped before the last heal",
+            true => "the run was stopped before the cluster had recovered",
             false if facts.proved.is_some() => "the run ended at its first failure",
             false => "the run ended without a final heal",
         };

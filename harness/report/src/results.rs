@@ -190,6 +190,9 @@ pub struct RunFacts {
     /// Roles of the nodes over time. They are stored in `roles.jsonl` and not here.
     #[serde(skip)]
     pub roles: Vec<RoleSample>,
+    /// Whether the machine's disk was too full at some time of the run, which then has no verdict.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub was_disk_too_full: bool,
     /// Failures of the harness itself; they make the run a harness failure.
     pub harness_failures: Vec<String>,
 }

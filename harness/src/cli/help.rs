@@ -131,6 +131,7 @@ const RUN_OPTIONS: &[Group] = &[
             "paced",
             "spares",
             "stop_at_crash",
+            "crash_stacks",
             "election_limit",
             "role_interval",
         ],

@@ -11,7 +11,7 @@ use std::panic::AssertUnwindSafe;
 use campaign::executor::pool::NoResultsError;
 use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches, Parser};
-use platform::output;
+use platform::{output, stop};
 use report::exit_code::Exit;
 use runner::run::RunSpec;
 use runner::run::prepare::moved;
@@ -88,12 +88,16 @@ pub fn main() -> i32 {
     if let [_, first, out, file @ ..] = &arguments[..]
         && first == RUN_FROM_JSON
     {
+        // Only the harness inside a simulation gets a file. Its signals come from the tracer.
+        if file.is_empty() {
+            stop::listen();
+        }
         return guarded(|| run_from_json(out, file.first()));
     }
     match parse(arguments) {
         Ok((node, _)) if node.is_node() => node.perform().unwrap_or_else(|error| reported(&error)),
-        Ok((_, Some(given))) => guarded(|| run_given(given)),
-        Ok((subcommand, None)) => guarded(|| subcommand.perform()),
+        Ok((_, Some(given))) => stoppable(|| run_given(given)),
+        Ok((subcommand, None)) => stoppable(|| subcommand.perform()),
         Err(error) => {
             let _ = error.print();
             match error.kind() {
@@ -104,8 +108,17 @@ pub fn main() -> i32 {
     }
 }
 
+/// Runs a command that the user may stop. A command that was stopped does not exit with 0, however late the signal came.
+pub fn stoppable(command: impl FnOnce() -> anyhow::Result<i32>) -> i32 {
+    stop::listen_and_tell();
+    match guarded(command) {
+        code if code == Exit::Valid.code() && stop::is_requested() => Exit::Abandoned.code(),
+        code => code,
+    }
+}
+
 /// Runs a command, and returns its exit code also after an error or a panic.
-pub fn guarded(command: impl FnOnce() -> anyhow::Result<i32>) -> i32 {
+pub(crate) fn guarded(command: impl FnOnce() -> anyhow::Result<i32>) -> i32 {
     #[cfg(feature = "simulation")]
     crate::store::install();
     match std::panic::catch_unwind(AssertUnwindSafe(command)) {

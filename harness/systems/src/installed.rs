@@ -112,11 +112,11 @@ pub(super) fn version_line(
     arguments: &[&str],
 ) -> Result<String, NotInstalled> {
     let program = program.as_ref();
-    let output =
-        Command::new(program).args(arguments).stdin(Stdio::null()).output().map_err(|source| {
-            let what = format!("run {} {}", program.display(), arguments.join(" "));
-            NotInstalled { what, source }
-        })?;
+    let output = record::stop::output(Command::new(program).args(arguments).stdin(Stdio::null()))
+        .map_err(|source| {
+        let what = format!("run {} {}", program.display(), arguments.join(" "));
+        NotInstalled { what, source }
+    })?;
     let text = String::from_utf8_lossy(&output.stdout);
     Ok(text.lines().next().unwrap_or_default().to_owned())
 }

@@ -208,7 +208,7 @@ impl Running<'_> {
     }
 
     #[track_caller]
-    fn until_within(
+    pub(crate) fn until_within(
         &mut self,
         timeout: Duration,
         what: &str,

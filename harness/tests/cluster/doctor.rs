@@ -46,11 +46,6 @@ pub(crate) fn tests() -> Vec<Test> {
             &[Python],
             defects_of_the_system_are_not_blamed_on_the_adapter_file,
         ),
-        Test::ci(
-            "doctor::an_interrupted_doctor_reports_no_success",
-            &[Python],
-            an_interrupted_doctor_reports_no_success,
-        ),
     ]
 }
 
@@ -233,16 +228,4 @@ for line in sys.stdin: print('{"type":"fail","error":"still loading"}', flush=Tr
     let edits = [SHORT_START, (CLIENT, "import json\n", refusal)];
     let ended = check(&edits, &["client open"], &["still loading", "`node.start-timeout`"]);
     assert!(!ended.stdout.contains("must answer"), "{}", ended.stdout);
-}
-
-fn an_interrupted_doctor_reports_no_success() {
-    let never_ends = "[cluster]\ninit = [\"sh\", \"-c\", \"touch began; exit 1\"]\n";
-    let dir = edited_example(&[(ADAPTER, "", never_ends)]);
-    let running = dir.start(&["doctor", "--adapter", ADAPTER]);
-    crate::common::witness::eventually("the nodes start", || dir.path().join("began").exists());
-    running.interrupt();
-    let ended = running.wait();
-    ended.assert_code(2);
-    assert!(ended.stdout.contains("stopped before all parts"), "{}", ended.stdout);
-    dir.assert_nothing_runs();
 }

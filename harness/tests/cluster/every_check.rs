@@ -99,6 +99,9 @@ fn table() -> Vec<Row> {
         row("upgrade", None, Elsewhere("upgrades::the_same_program_is_no_upgrade"), upgraded),
         row("progress", Some(hang), CutOff, HEALTHY),
         row("starved", None, BusyMachine, BusyMachine),
+        // A healthy run has neither of these checks.
+        row("disk-space", None, Elsewhere("low_disk::a_missed"), Elsewhere("valid_runs::")),
+        row("traced", None, Elsewhere("crashes::a_crash_signal"), Elsewhere("valid_runs::")),
     ]
 }
 

@@ -1,5 +1,7 @@
 //! Ctrl-C: the first one ends the run in order, the second one at once.
 
+mod phases;
+
 use std::os::unix::process::CommandExt;
 use std::time::Duration;
 
@@ -12,29 +14,25 @@ use crate::binary::TestFolder;
 use crate::common::witness;
 
 pub(crate) fn tests() -> Vec<Test> {
-    vec![
+    let mut tests = vec![
         Test::ci(
             "interrupted::the_first_heals_saves_and_judges",
             &[Namespaces],
             the_first_heals_saves_and_judges,
-        ),
-        Test::ci(
-            "interrupted::the_first_frees_paused_clients",
-            &[],
-            the_first_frees_paused_clients,
         ),
         Test::ci("interrupted::the_second_ends_at_once_namespaces", &[Namespaces], || {
             second("namespaces")
         }),
         Test::ci("interrupted::the_second_ends_at_once_loopback", &[], || second("loopback")),
         Test::ci("interrupted::nohup_survives_its_terminal", &[], nohup_survives_its_terminal),
-        Test::ci("interrupted::no_further_run_is_started", &[], no_further_run_is_started),
         Test::ci(
             "interrupted::a_search_ends_although_a_run_hangs",
             &[],
             a_search_ends_although_a_run_hangs,
         ),
-    ]
+    ];
+    tests.extend(phases::tests());
+    tests
 }
 
 /// Longer than the period in which a repeated signal counts as an echo of the first.
@@ -58,18 +56,6 @@ fn the_first_heals_saves_and_judges() {
     let summary = results["summary"].as_str().expect("the summary is text");
     assert!(summary.contains("the run was stopped early"), "{summary}");
     dir.expect_run(0, &["check", run.path()]);
-    dir.assert_nothing_runs();
-}
-
-fn the_first_frees_paused_clients() {
-    let dir = TestFolder::new();
-    let arguments =
-        ["--nodes", "3", "--faults", "client-pause", "--interval", "30s", "--time-limit", "60s"];
-    let mut running = dir.start(&arguments).await_operations();
-    running.await_stderr(" s  client-pause");
-    running.interrupt();
-    running.wait();
-    assert_eq!(dir.only_run().json("results.json")["facts"]["interrupted"], true);
     dir.assert_nothing_runs();
 }
 
@@ -107,24 +93,6 @@ fn nohup_survives_its_terminal() {
     killpg(running.pid(), Signal::SIGHUP).expect("it runs");
     running.wait().assert_code(0);
     assert_eq!(dir.only_run().json("results.json")["facts"]["interrupted"], false);
-}
-
-fn no_further_run_is_started() {
-    let dir = TestFolder::new();
-    let arguments = ["--runs", "3", "--nodes", "3", "--faults", "none", "--time-limit", "60s"];
-    let running = dir.start(&arguments).await_operations();
-    running.interrupt();
-    let ended = running.wait();
-    ended.assert_code(2);
-    assert!(
-        ended.stdout.ends_with(
-            "1 run: 0 valid, 0 invalid, 1 unknown, 0 not recovered, 0 harness failures\n"
-        ),
-        "{}",
-        ended.stdout
-    );
-    assert_eq!(dir.only_run().json("results.json")["facts"]["interrupted"], true);
-    dir.assert_nothing_runs();
 }
 
 fn a_search_ends_although_a_run_hangs() {

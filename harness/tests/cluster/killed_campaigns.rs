@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use systems::seed::stream_seed;
-use test_runner::Requirement::{Namespaces, Python, Simulation};
+use test_runner::Requirement::{Python, Simulation};
 use test_runner::Test;
 
 use crate::binary::{Running, TestFolder};
@@ -26,7 +26,6 @@ pub(crate) fn tests() -> Vec<Test> {
     tests.extend([
         Test::ci("killed_campaigns::during_a_control", &[Python], || at_a_random_moment(1, true)),
         Test::ci("killed_campaigns::a_silent_crash_is_kept", &[Python], a_silent_crash_is_kept),
-        Test::ci("killed_campaigns::a_full_disk", &[Python, Namespaces], a_full_disk),
         Test::ci("killed_campaigns::crash_points", &[Python, Simulation], crash_points),
     ]);
     tests
@@ -137,34 +136,6 @@ fn a_silent_crash_is_kept() {
     fs::write(dir.path().join("flawed.py"), "raise SystemExit").expect("the folder is ours");
     let continued = expect(&dir, 1, line, "SIGSEGV");
     assert!(continued.stdout.contains("1 run: 0 valid, 1 invalid"), "{continued:?}");
-}
-
-/// Another program fills the disk after a node has logged `$1`, and the suite is continued with free space.
-const FILLS_THE_DISK: &str = r#"
-mkdir -p results; mount -t tmpfs -o size=24m none results
-"$0" suite n.toml --explain-budget=0s & suite=$!
-until grep -qs "$1" results/n/*/runs/*/latest/$2; do kill -0 $suite; sleep 0.05; done
-cat /dev/zero >results/filler || true
-! wait $suite; rm -f results/filler armed
-"$0" suite n.toml --explain-budget=0s
-"#;
-
-fn a_full_disk() {
-    // The second node gives up on the full disk, which is not its fault.
-    let cases =
-        [("panics-if-armed", "lost ", "nodes/n1/log", 1), ("gives-up", "ok", "history.jsonl", 0)];
-    for (switch, text, file, code) in cases {
-        let dir = folder_with(switch);
-        let suite = SUITE
-            .replace("seeds = 4", "seeds = 1")
-            .replace("30, time-limit = \"1s\"", "300, time-limit = \"4s\"");
-        fs::write(dir.path().join("n.toml"), suite).expect("the folder is ours");
-        fs::write(dir.path().join("armed"), "").expect("the folder is ours");
-        let shell = ["-rm", "sh", "-ec", FILLS_THE_DISK, env!("CARGO_BIN_EXE_harness"), text, file];
-        let ended = dir.start_command(dir.command_of("unshare".as_ref(), &shell)).wait();
-        ended.assert_code(code);
-        assert!(ended.stderr.contains("left by an interrupted command"), "{ended:?}");
-    }
 }
 
 fn crash_points() {

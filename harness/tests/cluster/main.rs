@@ -48,6 +48,7 @@ mod leases;
 mod liar;
 mod lies;
 mod living_with_findings;
+mod low_disk;
 mod machine;
 mod manual;
 mod metrics;
@@ -114,6 +115,7 @@ fn tests() -> Vec<test_runner::Test> {
         one_finding_per_defect::tests(),
         one_judge::tests(),
         interrupted::tests(),
+        low_disk::tests(),
         durability::tests(),
         ended::tests(),
         held::tests(),

@@ -67,7 +67,7 @@ pub use record::fingerprint::Fingerprint;
 pub use record::host_files::HostFiles;
 pub use record::snapshot::Snapshot;
 #[cfg(target_arch = "x86_64")]
-pub use tracer::run::trace_world;
+pub use tracer::run::{trace_world, trace_world_while};
 
 /// The wall clock at the start of a world, in nanoseconds since 1970: 2026-01-01 00:00:00 UTC.
 pub const WALL_START: u64 = 1_767_225_600_000_000_000;
@@ -79,6 +79,19 @@ pub const WALL_START: u64 = 1_767_225_600_000_000_000;
 #[cfg(not(target_arch = "x86_64"))]
 pub fn trace_world(_: WorldOptions, _: Setup) -> Result<(Outcome, NodeData), WorldError> {
     Err(WorldError::Forbidden("simulation needs x86-64\nhint: use --world real".to_owned()))
+}
+
+/// Returns an error, because only x86-64 is supported.
+///
+/// # Errors
+/// Always fails.
+#[cfg(not(target_arch = "x86_64"))]
+pub fn trace_world_while(
+    options: WorldOptions,
+    setup: Setup,
+    _: &mut dyn FnMut(),
+) -> Result<(Outcome, NodeData), WorldError> {
+    trace_world(options, setup)
 }
 
 /// Does nothing, because simulation is not supported on this platform.

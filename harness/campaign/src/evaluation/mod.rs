@@ -130,10 +130,14 @@ pub fn evaluate(
     let shard_problems = facts.shard_problems.iter().cloned();
     items.extend(shard_problems.map(|problem| Item::new(ItemKind::Shard, Exit::Unknown, problem)));
 
-    // 7. The campaign must not have been interrupted, or cut short by a full disk.
-    if journal.ran_out_of_disk {
+    // 7. The campaign must not have been interrupted, or cut short by a full disk. A run of any purpose
+    //    may have lost a failure to such a disk, also a control or an experiment.
+    let is_spoilt = journal.runs.iter().any(|run| run.evidence.was_disk_too_full());
+    if is_spoilt || journal.ran_out_of_disk {
         let hint = "hint: free some space, for example with `prune`, or choose another --out";
-        let title = "the disk was nearly full, so further runs were not started".to_owned();
+        let effect =
+            if is_spoilt { "a run has no verdict" } else { "further runs were not started" };
+        let title = format!("the disk was nearly full, so {effect}");
         items.push(Item { detail: Some(hint.to_owned()), ..Item::inconclusive(title) });
     }
     if !facts.is_finished {

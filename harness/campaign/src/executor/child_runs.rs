@@ -1,5 +1,5 @@
-//! Starts runs as child processes, each with fresh namespaces, and handles the signals that stop
-//! them.
+//! Starts runs as child processes, each with fresh namespaces, and passes requests to stop on
+//! to them.
 //!
 //! Each child has its own process group, so that Ctrl-C reaches only this process, which forwards
 //! the signal once. If this process is killed, its children are killed too.
@@ -11,7 +11,7 @@ use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::PathBuf;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::ptr;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use nix::errno::Errno;
 use nix::sys::memfd::{MFdFlags, memfd_create};
@@ -19,7 +19,7 @@ use nix::sys::prctl;
 use nix::sys::signal::{SigSet, SigmaskHow, Signal, kill, sigprocmask};
 use nix::sys::time::TimeSpec;
 use nix::unistd::Pid;
-use platform::own_process::hangup_is_ignored;
+use platform::stop::{self, Reaction};
 use report::exit_code::Exit;
 use runner::host;
 use runner::run::command_line;
@@ -28,18 +28,15 @@ use runner::run::spec::{RUN_FROM_JSON, RunSpec};
 
 use super::disk_space::DiskGuard;
 
-/// The signals that stop a run, and that are forwarded to child runs. They are blocked in this
-/// process, and received by [`ChildRuns::wait_until`] together with SIGCHLD.
-const STOP_SIGNALS: [Signal; 3] = [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP];
-
-/// Starts runs as child processes and waits for them. Creating this value blocks the stop signals,
-/// so that only [`ChildRuns::wait_until`] receives them.
+/// Starts runs as child processes and waits for them. While this value lives, a request to stop lets the command
+/// wind down.
 pub struct ChildRuns {
     own: PathBuf,
-    waited: SigSet,
     /// The original signal mask, which is restored in each child.
     before: SigSet,
-    is_stopped: Cell<bool>,
+    /// The number of requests to stop that [`ChildRuns::wait_until`] has reported.
+    reported_requests: Cell<u32>,
+    _reaction: stop::Scope,
     /// The time at which every pool kills the runs that are still going.
     pub(super) kill_at: Cell<Option<Instant>>,
     pub disk: DiskGuard,
@@ -51,28 +48,27 @@ pub(crate) enum WaitEnd {
     /// A child process may have exited, or the deadline has passed.
     ChildEnded,
     /// This process was asked to stop.
-    Stop(Signal),
+    Stop,
 }
 
 impl ChildRuns {
-    /// Blocks the stop signals and SIGCHLD. Must be called while the process has one thread, so
+    /// Blocks SIGCHLD, for which [`ChildRuns::wait_until`] waits. Must be called while the process has one thread, so
     /// that later threads inherit the signal mask.
     pub fn prepare() -> io::Result<ChildRuns> {
-        let waited: SigSet = STOP_SIGNALS.into_iter().chain([Signal::SIGCHLD]).collect();
         let mut before = SigSet::empty();
-        sigprocmask(SigmaskHow::SIG_BLOCK, Some(&waited), Some(&mut before))?;
+        sigprocmask(SigmaskHow::SIG_BLOCK, Some(&Signal::SIGCHLD.into()), Some(&mut before))?;
         Ok(ChildRuns {
             own: platform::own_process::own_binary(),
-            waited,
             before,
-            is_stopped: Cell::new(false),
+            reported_requests: Cell::new(0),
+            _reaction: stop::react(Reaction::WindDown),
             kill_at: Cell::new(None),
             disk: DiskGuard::default(),
         })
     }
 
-    /// Lets this process receive the stop signals again, so that it can make a run itself.
-    pub fn unblock_stop_signals(self) -> io::Result<()> {
+    /// Restores the handling of signals, so that this process can make a run itself.
+    pub fn restore_signals(self) -> io::Result<()> {
         Ok(sigprocmask(SigmaskHow::SIG_SETMASK, Some(&self.before), None)?)
     }
 
@@ -81,9 +77,9 @@ impl ChildRuns {
         self.kill_at.set(deadline);
     }
 
-    /// Whether [`ChildRuns::wait_until`] has received a stop signal, such as Ctrl-C.
+    /// Whether this process has received a stop signal, such as Ctrl-C.
     pub fn is_stopped(&self) -> bool {
-        self.is_stopped.get()
+        stop::is_requested()
     }
 
     /// Starts a child process that makes the run `spec`. `output`, if given, receives its
@@ -130,27 +126,35 @@ impl ChildRuns {
 
     /// Waits until a run may have ended, a signal arrives, or the deadline has passed.
     pub(crate) fn wait_until(&self, deadline: Option<Instant>) -> io::Result<WaitEnd> {
+        let _reaction = stop::react(Reaction::PassOn);
+        let waited = SigSet::from(Signal::SIGCHLD);
         loop {
-            let left =
-                deadline.map(|deadline| TimeSpec::from(deadline.duration_since(Instant::now())));
-            let left = left.as_ref().map_or(ptr::null(), |left| ptr::from_ref(left.as_ref()));
-            // SAFETY: the set is initialized, and the other pointers are null or point to a local.
-            let number = unsafe { libc::sigtimedwait(self.waited.as_ref(), ptr::null_mut(), left) };
-            match Errno::result(number).and_then(Signal::try_from) {
-                Ok(Signal::SIGCHLD) | Err(Errno::EAGAIN) => return Ok(WaitEnd::ChildEnded),
-                Ok(Signal::SIGHUP) if hangup_is_ignored() => {}
-                // A closed terminal sends SIGHUP several times, and a second signal would cut
-                // healing short.
-                Ok(Signal::SIGHUP) if self.is_stopped() => {}
-                Ok(signal) => {
-                    self.is_stopped.set(true);
-                    return Ok(WaitEnd::Stop(signal));
+            if self.reported_requests.get() < stop::requests() {
+                self.reported_requests.update(|reported| reported + 1);
+                return Ok(WaitEnd::Stop);
+            }
+            let left = deadline.map_or(Duration::MAX, |it| it.duration_since(Instant::now()));
+            let time = TimeSpec::from(left.min(stop::POLL_INTERVAL));
+            // SAFETY: the set and the time are initialized.
+            let number =
+                unsafe { libc::sigtimedwait(waited.as_ref(), ptr::null_mut(), time.as_ref()) };
+            match Errno::result(number) {
+                // A run that has ended since a request must count as interrupted.
+                _ if self.reported_requests.get() < stop::requests() => {}
+                Ok(_) => return Ok(WaitEnd::ChildEnded),
+                Err(Errno::EAGAIN) if left <= stop::POLL_INTERVAL => {
+                    return Ok(WaitEnd::ChildEnded);
                 }
-                Err(Errno::EINTR) => {}
+                Err(Errno::EAGAIN | Errno::EINTR) => {}
                 Err(errno) => return Err(errno.into()),
             }
         }
     }
+}
+
+/// Asks a run to end its load, and to take its usual time for the recovery and the checks.
+pub(super) fn ask_to_finish(child: &Child) {
+    pass_on(child, Signal::try_from(stop::FINISH).expect("the constant is a signal"));
 }
 
 /// Sends `signal` to the process of a run. Errors are ignored: if the run has exited, the next wait
@@ -173,7 +177,7 @@ pub(super) fn signal_tracer(run: &Child, signal: Signal) {
 pub fn exit(status: ExitStatus) -> Exit {
     match (status.code(), status.signal()) {
         (Some(code), _) => Exit::from_code(code),
-        (None, Some(libc::SIGINT | libc::SIGTERM | libc::SIGHUP)) => Exit::Abandoned,
+        (None, Some(signal)) if stop::SIGNALS.contains(&signal) => Exit::Abandoned,
         (None, _) => Exit::HarnessFailure,
     }
 }

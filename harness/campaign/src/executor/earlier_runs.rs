@@ -25,7 +25,8 @@ pub fn execute_earlier_runs(run: &mut ResolvedRun) -> anyhow::Result<bool> {
     let needs_rate =
         run.spec.lacks_rate && run.adapter.is_some() && !run.adapter_file().has_own_load();
     let needs_control = run.needs_control() && run.checklist().waiver_of(CONTROL).is_none();
-    if !needs_rate && !needs_control {
+    // A traced run has no verdict that a control could support.
+    if !needs_rate && !needs_control || run.spec.crash_stacks {
         return Ok(true);
     }
     let runs = ChildRuns::prepare()?;
@@ -61,11 +62,8 @@ pub fn execute_earlier_runs(run: &mut ResolvedRun) -> anyhow::Result<bool> {
         output::note(&output::one_line(&check.summary));
     }
     run.earlier_checks = checks;
-    if runs.is_stopped() {
-        return Ok(false);
-    }
-    runs.unblock_stop_signals()?;
-    Ok(true)
+    runs.restore_signals()?;
+    Ok(!platform::stop::is_requested())
 }
 
 /// Executes the preceding runs, and then `run` in this process. A failure of a preceding run counts even if the main

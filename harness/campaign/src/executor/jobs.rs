@@ -140,7 +140,7 @@ where
 
 /// Executes the jobs of `queue` in the campaign folder `root`, while there is time and disk space.
 ///
-/// A run that a stop signal cut short is reported only if it shows a defect, so a command that resumes the
+/// A run that a stop signal cut short is reported only if it may show a defect, so a command that resumes the
 /// campaign executes that run again. If the run was not even checked, its files stay for that command.
 pub(crate) fn execute_queue(
     runs: &ChildRuns,
@@ -187,7 +187,10 @@ pub(crate) fn execute_queue(
             } else if running.stopped.is_none() {
                 overruns.add(run.took);
             }
-            if run.interrupted && !matches!(run.exit, Exit::Invalid | Exit::NotRecovered) {
+            // The files of a run on a full disk may show a real violation.
+            let counts = matches!(run.exit, Exit::Invalid | Exit::NotRecovered)
+                || run.folder.as_deref().is_some_and(runner::run::detection::was_disk_too_full);
+            if run.interrupted && !counts {
                 if run.has_results() {
                     run.remove();
                 } else if run.folder.as_deref().is_some_and(has_load) {

@@ -22,7 +22,7 @@
 
 pub mod child_runs;
 pub mod controls;
-pub mod disk_space;
+mod disk_space;
 pub mod earlier_runs;
 pub mod exported;
 pub mod file_tree;

@@ -365,13 +365,11 @@ impl<'a, T> Pool<'a, T> {
         if kill_at.take_if(|time| *time <= Instant::now()).is_some() {
             self.signal(Signal::SIGKILL);
         }
-        if let WaitEnd::Stop(signal) =
-            self.runs.wait_until(deadline.into_iter().chain(kill_at).min())?
-        {
+        if self.runs.wait_until(deadline.into_iter().chain(kill_at).min())? == WaitEnd::Stop {
             for run in self.started.iter_mut().filter(|run| run.end.is_none()) {
                 run.interrupted = true;
             }
-            self.signal(signal);
+            self.signal(Signal::SIGTERM);
         }
         for run in self.started.iter_mut().filter(|run| run.end.is_none()) {
             // The kernel adds the CPU time of a child when the child is reaped.

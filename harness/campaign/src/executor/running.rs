@@ -1,8 +1,8 @@
 //! Supervises a running job of a campaign: pauses, stops, aborts or kills its process.
 //!
-//! A run that is stopped (first SIGTERM) heals its faults, waits for the recovery and checks its
+//! A run that is asked to finish heals its faults, waits for the recovery and checks its
 //! history. The run gets time for that as long as it records anything. Otherwise it is aborted
-//! (second SIGTERM), and finally killed.
+//! (SIGTERM), and finally killed.
 
 use std::path::PathBuf;
 use std::process::Child;
@@ -15,7 +15,7 @@ use runner::run::prepare::resolved::ResolvedRun;
 use runner::run::process::overtime::EXTRA_LIMITS;
 use runner::run::simulation;
 
-use super::child_runs::{pass_on, signal_tracer};
+use super::child_runs::{ask_to_finish, pass_on, signal_tracer};
 use super::folder::timestamp_now;
 use super::jobs::Job;
 use super::pool::{LATEST, OVERTIME};
@@ -47,9 +47,9 @@ pub(super) struct Running {
     /// towards its age.
     began: Instant,
     paused_at: Option<Instant>,
-    /// The age of the run when it was asked to stop (first SIGTERM).
+    /// The age of the run when it was asked to finish.
     pub(super) stopped: Option<Duration>,
-    /// The age of the run when it was aborted (second SIGTERM).
+    /// The age of the run when it was aborted (SIGTERM).
     aborted: Option<Duration>,
     /// The total size of the run's history and role files, and the age of the run when they last
     /// grew.
@@ -135,7 +135,7 @@ impl Running {
             if is_late || self.hang.is_some() || *is_short && age >= overrun {
                 self.is_late = is_late;
                 self.stopped = Some(age);
-                pass_on(child, Signal::SIGTERM);
+                ask_to_finish(child);
             }
             return;
         };

@@ -7,6 +7,7 @@
 //! | `isolate` | which classes of fault and which settings does the failure need? |
 //! | `why` | from which moment on was the violation certain? |
 //! | `trace` | what did the nodes do around the faults and the violation? |
+//! | `crash_stack` | where did a real process crash? |
 //! | `seeds` | how often does the scenario fail with other seeds? |
 //! | `confirmation` | have enough runs passed to call the defect fixed? |
 //! | `candidates` | generates the smaller runs that `shrink` and `isolate` try |
@@ -16,6 +17,7 @@
 
 mod candidates;
 pub mod confirmation;
+pub(crate) mod crash_stack;
 pub mod isolate;
 pub mod kept_test;
 pub mod oracle;

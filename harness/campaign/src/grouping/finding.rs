@@ -257,8 +257,12 @@ impl Finding {
     pub fn title(&self) -> String {
         let failure = self.smallest.primary();
         let title = if failure.title.is_empty() { &failure.summary } else { &failure.title };
+        let title = match self.explanation.stack.as_ref().and_then(|it| it.function.as_ref()) {
+            Some(function) => format!("{title}, in {}", report::words::shorten(function, 80)),
+            None => title.clone(),
+        };
         match (self.needs_posix(), self.lost_files().first()) {
-            (false, _) => title.clone(),
+            (false, _) => title,
             (true, None) => format!("{title} (needs the disk model posix)"),
             (true, Some(file)) => format!("{title} (needs the disk model posix; lost {file})"),
         }

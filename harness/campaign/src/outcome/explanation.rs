@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use runner::failure::Trigger;
+use runner::failure::{Stack, Trigger};
 use runner::scenario::Rate;
 use serde::{Deserialize, Serialize};
 
@@ -31,6 +31,9 @@ pub struct Explanation {
     pub stage: ShrinkStage,
     /// How often the smallest run fails with other seeds. `None` until that was measured.
     pub rate: Option<Rate>,
+    /// For a crash in a real run: its stack, from a repetition with tracing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) stack: Option<Stack>,
     /// Further failures of the finding that an earlier release stored only as text, each with the
     /// folder of a run.
     pub(crate) imported_failures: BTreeMap<String, String>,

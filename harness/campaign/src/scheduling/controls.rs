@@ -51,7 +51,7 @@ impl Driver<'_> {
         Ok(())
     }
 
-    /// Executes one control run. Also returns whether the run has failed or was stopped.
+    /// Executes one control run. Also returns whether the run may have failed, or was stopped.
     fn run_control(&mut self, spec: RunSpec) -> anyhow::Result<(Observed, bool)> {
         let root = self.recorder.root.clone();
         let name = format!("{CONTROL}-{}-{}", spec.workload, random_seed());
@@ -64,7 +64,7 @@ impl Driver<'_> {
             return Ok((Observed::NotMade { reason: "stopped".to_owned() }, true));
         };
         let (observed, evidence) = (child.control_result(), &child.evidence());
-        let has_failed = !evidence.failures.is_empty();
+        let has_failed = !evidence.failures.is_empty() || evidence.was_disk_too_full();
         if has_failed {
             let run = FinishedRun {
                 spec: &spec,

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use platform::output;
 use report::trace::Trace;
 use runner::failure::{FaultEffects, is_limit};
+use runner::run::detection;
 use runner::run::records::own_files;
 
 use super::read_outcome::read_smaller_run;
@@ -19,7 +20,7 @@ use crate::explain::oracle::Oracle;
 use crate::explain::seeds::{SeedSweep, is_measured};
 use crate::explain::shrink::{self, ShrinkSpec, ShrinkTarget};
 use crate::explain::why::{self, WhySpec};
-use crate::explain::{Verbosity, trace};
+use crate::explain::{Verbosity, crash_stack, trace};
 use crate::grouping::Finding;
 use crate::outcome::{Explanation, ShrinkStage};
 
@@ -50,7 +51,23 @@ const SHRINKING: ExplanationPass = ExplanationPass {
     work: |driver, finding, time| driver.shrink(finding, time),
 };
 
-const PASSES: [ExplanationPass; 5] = [
+const PASSES: [ExplanationPass; 6] = [
+    ExplanationPass {
+        activity: "getting the stack of",
+        share: 0.5,
+        simulated_min: Duration::MAX,
+        real_min: Duration::from_secs(5),
+        suits_limits: false,
+        is_due: |driver, finding| {
+            let crash = || detection::find(&driver.smallest_run(finding), finding.signature());
+            finding.explanation.stack.is_none() && crash().is_some_and(|it| it.lacks_stack())
+        },
+        work: |driver, finding, time| {
+            let (run, deadline) = (driver.smallest_run(finding), Instant::now() + time);
+            let stack = crash_stack::find(driver.runs, &run, finding.signature(), deadline)?;
+            Ok(Explanation { stack, ..finding.explanation.clone() })
+        },
+    },
     SHRINKING,
     // Findings that were quick to shrink have left time for the others.
     ExplanationPass { share: 0.4, ..SHRINKING },

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use platform::output;
+use platform::stop::{self, Reaction};
 use report::words;
 use runner::failure::{HARNESS, InconclusiveCheck, InconclusiveKind, RECOVERY};
 use runner::run::RunSpec;
@@ -103,7 +104,13 @@ impl Driver<'_> {
         }
         for (folder, StartNote { started, name, seed, slot, is_repetition, plan }) in abandoned {
             let job = Job { is_repetition, ..Job::new(&name, RunSpec::default(), seed, slot) };
+            // The notes stay, so the next command checks the runs that this one leaves.
+            let reaction = stop::react(Reaction::Exit);
+            if self.runs.is_stopped() {
+                break;
+            }
             let mut ended = EndedJob::of_abandoned_run(&root, job, started);
+            drop(reaction);
             ended.fail_if_unwritable()?;
             let evidence = &mut ended.evidence;
             if ended.run.interrupted {
@@ -112,8 +119,12 @@ impl Driver<'_> {
                     evidence.inconclusive.iter_mut().filter(|it| it.check == RECOVERY);
                 of_recovery.for_each(|it| it.kind = InconclusiveKind::NothingTested);
             }
-            let is_undecided = !ended.run.interrupted
-                && evidence.inconclusive.iter().any(|it| it.kind == InconclusiveKind::Undecided);
+            let is_undecided = evidence.was_disk_too_full()
+                || !ended.run.interrupted
+                    && evidence
+                        .inconclusive
+                        .iter()
+                        .any(|it| it.kind == InconclusiveKind::Undecided);
             let has_failed = !evidence.failures.is_empty();
             let doubt = match &ended.check_error {
                 _ if has_failed => None,

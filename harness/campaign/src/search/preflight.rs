@@ -270,7 +270,7 @@ fn attempt(
     let mut attempt = Attempt::new(command, out, &run);
     // Services without assertions can still crash.
     attempt.works |= plan.space.adapter_file.has_own_load() && attempt.is_made;
-    if !attempt.evidence.failures.is_empty() {
+    if !attempt.evidence.failures.is_empty() || attempt.evidence.was_disk_too_full() {
         let finished = FinishedRun {
             spec: &spec,
             child: &run,

@@ -3,8 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 use std::path::Path;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context, anyhow};
 use record::output;
@@ -23,7 +21,7 @@ use crate::faults::{self, EVENT_STEP};
 use crate::history::{Source, is_foreign_run};
 use crate::judging::{CheckerPanicked, Job, Judged, Spent, run_check_job};
 use crate::promise::{Part, expectations_of_run, parts_of_run};
-use crate::{initial, interrupt, manifest, table, text};
+use crate::{initial, manifest, table, text};
 
 /// The width in columns that is assumed if the terminal's width is unknown.
 const WIDTH: usize = 100;
@@ -74,11 +72,11 @@ fn check_files(args: &CheckArgs, version: &str) -> anyhow::Result<Tally> {
     if jobs.is_empty() {
         output::note("there is nothing to check");
     }
-    let interrupted = interrupt::listen()?;
+    let _reaction = record::stop::react(record::stop::Reaction::WindDown);
     let mut tally = Tally::planned(jobs.len() as u64);
     let mut jobs = jobs.into_iter();
     for (file, job) in jobs.by_ref() {
-        match judge_and_tell(args, file, &job, version, &interrupted, &mut tally) {
+        match judge_and_tell(args, file, &job, version, &mut tally) {
             Ok(true) => {}
             Ok(false) => break,
             Err(error) if error.is::<CheckerPanicked>() => {
@@ -213,10 +211,9 @@ fn judge_and_tell(
     file: &Path,
     job: &Job,
     version: &str,
-    interrupted: &Arc<AtomicBool>,
     tally: &mut Tally,
 ) -> anyhow::Result<bool> {
-    let mut judged = run_check_job(job, interrupted)?;
+    let mut judged = run_check_job(job)?;
     let name = file.display().to_string();
     for note in &judged.notes {
         text::note(&name, note);
@@ -246,7 +243,7 @@ fn judge_and_tell(
         }
         None => tally.add(judged.check.verdict.into()),
     }
-    Ok(!judged.left_behind && !interrupted.load(Ordering::Relaxed))
+    Ok(!judged.left_behind && !record::stop::is_requested())
 }
 
 fn json(name: &str, job: &Job, judged: &Judged) -> anyhow::Result<String> {

@@ -2,8 +2,6 @@
 
 use std::fs::File;
 use std::io::BufReader;
-use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use anyhow::Context;
@@ -30,7 +28,7 @@ fn verify_and_tell(args: &VerifyArgs) -> anyhow::Result<Tally> {
     let evidence: Evidence = serde_json::from_reader(BufReader::new(file))
         .with_context(|| format!("cannot read {name}"))?;
     let source = Source::new(&args.history, &args.reading)?.for_model(&evidence.model);
-    let unlimited = Spending::begin(Duration::MAX, usize::MAX, Arc::new(AtomicBool::new(false)));
+    let unlimited = Spending::begin(Duration::MAX, usize::MAX);
     let ignores_times =
         checker(&evidence.model, Some(&evidence.property)).is_some_and(ignores_times);
     let history = source.operations(ignores_times, &unlimited)?;

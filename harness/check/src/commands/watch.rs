@@ -1,6 +1,5 @@
 //! `watch`: checks a stream of events while it is being written, and prints each violation once.
 
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::time::{Duration, Instant};
 
@@ -21,7 +20,7 @@ use crate::budget::CheckBudget;
 use crate::checker::LINEARIZABLE;
 use crate::history::Source;
 use crate::opening::Opening;
-use crate::{initial, interrupt, own, text};
+use crate::{initial, own, text};
 
 /// Minimum pause between two checks of the open operations. After a slower check, the pause is as long as that check.
 const PAUSE: Duration = Duration::from_millis(250);
@@ -45,11 +44,11 @@ struct Line<'a> {
 }
 
 /// The budget of the check at the end of the stream, which Ctrl-C ends too.
-struct LastBudget<'a>(CheckBudget, &'a AtomicBool);
+struct LastBudget<'a>(CheckBudget, &'a (dyn Fn() -> bool + Sync));
 
 impl Budget for LastBudget<'_> {
     fn exhausted(&self, bytes: usize) -> Option<String> {
-        let interrupted = || self.1.load(Ordering::Relaxed).then(|| "interrupted".to_owned());
+        let interrupted = || self.1().then(|| "interrupted".to_owned());
         self.0.exhausted(bytes).or_else(interrupted)
     }
 }
@@ -93,14 +92,18 @@ impl StepsBack {
 /// Checks events until the stream ends. The result is that of `check` for the same history, or unknown if a part could
 /// not be checked.
 pub fn watch(args: &WatchArgs) -> anyhow::Result<Tally> {
-    let judge = || judge_stream(args, watcher(args)?, &*interrupt::listen()?);
+    let judge = || {
+        let watcher = watcher(args)?;
+        let _reaction = record::stop::react(record::stop::Reaction::WindDown);
+        judge_stream(args, watcher, &record::stop::is_requested)
+    };
     judge().map_err(text::sanitize_error)
 }
 
 fn judge_stream(
     args: &WatchArgs,
     mut watcher: Watcher,
-    interrupted: &AtomicBool,
+    is_interrupted: &(dyn Fn() -> bool + Sync),
 ) -> anyhow::Result<Tally> {
     if watcher.mode() == Watched::Windows {
         output::note(
@@ -143,7 +146,7 @@ fn judge_stream(
     let mut steps_back = StepsBack::default();
     let mut is_at_end = false;
     let mut due = Instant::now() + pause;
-    while !is_at_end && !interrupted.load(Ordering::Relaxed) {
+    while !is_at_end && !is_interrupted() {
         let found = match events.recv_timeout(due.saturating_duration_since(Instant::now())) {
             Ok(event) => {
                 let event = event?;
@@ -170,9 +173,9 @@ fn judge_stream(
     }
     opening.examine().with_context(|| name.clone())?;
     // The signal may also have ended the writer, so that the stream is only a part of the history.
-    let is_whole = is_at_end && !interrupted.load(Ordering::Relaxed);
+    let is_whole = is_at_end && !is_interrupted();
     let (mut verdict, obstacles) = if is_whole {
-        let budget = LastBudget(CheckBudget::start(LAST_TIME, LAST_BYTES), interrupted);
+        let budget = LastBudget(CheckBudget::start(LAST_TIME, LAST_BYTES), is_interrupted);
         let ending = watcher.finish(&budget);
         violations += tell(args, &ending.violations, &mut tally)?;
         (ending.verdict, ending.obstacles)
@@ -258,6 +261,7 @@ fn tell(args: &WatchArgs, violations: &[Violation], tally: &mut Tally) -> anyhow
 mod tests {
     use std::io::Write;
     use std::os::fd::AsRawFd;
+    use std::sync::atomic::{AtomicBool, Ordering};
 
     use clap::Parser;
     use report::exit_code::Exit;
@@ -291,7 +295,8 @@ mod tests {
                     std::thread::sleep(PAUSE * 3 / 2);
                     interrupted.store(is_stopped, Ordering::Relaxed);
                 });
-                judge_stream(&args, watcher(&args).unwrap(), interrupted).unwrap().exit()
+                let is_interrupted = || interrupted.load(Ordering::Relaxed);
+                judge_stream(&args, watcher(&args).unwrap(), &is_interrupted).unwrap().exit()
             })
         };
         assert_eq!([false, true].map(exit), [Exit::Valid, Exit::Unknown]);

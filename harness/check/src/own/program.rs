@@ -42,7 +42,8 @@ impl Program {
         }
         let full = std::path::absolute(path)?;
         let mut command = Command::new(full);
-        command.stdin(Stdio::piped()).stdout(Stdio::piped());
+        // Ctrl-C must not end the program before the check has ended.
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).process_group(0);
         // SAFETY: the call only sets an attribute of the new process.
         unsafe {
             command.pre_exec(|| {

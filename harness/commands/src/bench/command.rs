@@ -80,7 +80,8 @@ struct Bench<'a> {
 
 /// Measures the store, and reports.
 pub(crate) async fn measure(args: BenchArgs) -> Result<::report::exit_code::Tally, BenchError> {
-    let stop = Stop::listen()?;
+    let _reaction = record::stop::react(record::stop::Reaction::WindDown);
+    let stop = Stop::of_process();
     let kinds = Kind::all(&args).into_iter().map(|kind| Ok((kind, kind.version(&args)?)));
     let kinds = kinds.collect::<Result<Vec<_>, SubjectError>>()?;
     let started = jiff::Timestamp::now();
@@ -91,6 +92,7 @@ pub(crate) async fn measure(args: BenchArgs) -> Result<::report::exit_code::Tall
         Some(folder) => std::path::absolute(folder)?.join(store.name()),
     };
     let data_error = |source| BenchError::Data { path: nodes.clone(), source };
+    runner::run::records::disk_space::refuse_if_too_full(&nodes).map_err(data_error)?;
     std::fs::create_dir_all(&nodes).map_err(data_error)?;
     let disk = DiskProbe::create(&nodes).map_err(data_error)?;
     let file_system = FileSystem::containing(&nodes);
@@ -176,9 +178,17 @@ impl Bench<'_> {
     /// Starts all systems, and measures round by round until the end or Ctrl-C.
     async fn measure_all(&mut self) -> Result<(), BenchError> {
         for subject in &self.subjects {
-            subject.start().await?;
-            self.say(&format!("{} runs; writing {} keys", subject.name(), self.args.keys));
-            subject.preload(&self.data).await?;
+            let prepare = async {
+                subject.start().await?;
+                self.say(&format!("{} runs; writing {} keys", subject.name(), self.args.keys));
+                subject.preload(&self.data).await?;
+                Ok::<_, BenchError>(())
+            };
+            let mut stop = self.stop.clone();
+            tokio::select! {
+                prepared = prepare => prepared?,
+                () = stop.wait() => return Ok(()),
+            }
         }
         let loads = loads(self.args);
         for round in 1..=self.args.rounds {

@@ -15,6 +15,7 @@ use rand::SeedableRng;
 use rand::rand_core::Rng;
 use rand_chacha::ChaCha8Rng;
 use report::latency::LatencyHistogram;
+use runner::run::process::stop::Stop;
 use systems::seed::stream_seed;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::LocalSet;
@@ -242,7 +243,12 @@ pub(super) async fn preload<C: LoadClient>(
                     }
                 })
             });
-            let done = tokio::time::timeout(PRELOAD_LIMIT, join_all(tasks)).await;
+            // The command cannot end before this thread.
+            let mut stop = Stop::of_process();
+            let done = tokio::select! {
+                done = tokio::time::timeout(PRELOAD_LIMIT, join_all(tasks)) => done,
+                () = stop.wait() => return Ok(Tally::default()),
+            };
             let Preloaded { written, first_error } = progress.take();
             match done {
                 Ok(_) if written == keys => Ok(Tally::default()),

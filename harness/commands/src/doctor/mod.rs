@@ -34,6 +34,7 @@ use runner::run::prepare::resolved::ResolvedRun;
 use runner::run::prepare::subject::Subject;
 use runner::run::process::ChosenPlatform;
 use runner::run::process::stop::Stop;
+use runner::run::records::disk_space;
 use runner::run::records::run_folder::RunFolder;
 use runner::run::spec::DEFAULT_SYSTEM;
 use runner::run::start;
@@ -148,7 +149,13 @@ pub fn run(args: &DoctorArgs) -> anyhow::Result<Tally> {
         search_hints::name_lacks(&mut checklist, &adapter_file);
     }
     checklist.print_optional();
-    let (verdict, summary) = checklist.summary();
+    let (verdict, summary) = match checklist.summary() {
+        // The data of the nodes is still there.
+        (Verdict::Invalid, _) if folder.is_some() && !disk_space::has_room_for(&args.out, 0) => {
+            (Verdict::Unknown, format!("no result: {}", report::withdrawal::DISK_TOO_FULL))
+        }
+        result => result,
+    };
     output::result(&format!("\n{summary}\n"));
     match folder {
         Some(folder) if verdict == Verdict::Valid => {
@@ -203,13 +210,15 @@ fn try_clusters(
     };
     let runs = Vec::from_iter(runs.into_iter().flat_map(for_each_sequence));
     let first = runs.first().context("the system offers no workload")?;
+    disk_space::refuse_if_too_full(&args.out)?;
     let chosen = start::enter_platform(first)?;
     let time = jiff::Timestamp::now().strftime("%Y%m%dT%H%M%SZ").to_string();
     let folder = RunFolder::create(&args.out, GROUP, &time, first.seed)?.path();
     start::log_to_stderr();
     let runtime = start::runtime()?;
     let _entered = runtime.enter();
-    let stop = Stop::listen()?;
+    let _reaction = record::stop::react(record::stop::Reaction::WindDown);
+    let stop = Stop::of_process();
     checklist.end_on(stop.clone());
     checklist.capture_stderr(&folder.join("stderr.log"))?;
     let mut trials = Trials { checklist, chosen, folder, stop, seen: Seen::default() };

@@ -6,7 +6,6 @@ use std::path::PathBuf;
 use clap::Args;
 use platform::output;
 use report::exit_code::Tally;
-use runner::run::process::stop::Stop;
 use runner::run::start::{log_to_stderr, runtime};
 use runner::usage::bad_usage;
 use tokio::net::TcpListener;
@@ -64,11 +63,7 @@ pub async fn serve(args: ServeArgs) -> Result<Tally, ServeError> {
     let listen = |source| ServeError::Listen { address, source };
     let listener = TcpListener::bind(address).await.map_err(listen)?;
     let address = listener.local_addr().map_err(listen)?;
-    let mut stop = Stop::listen().map_err(ServeError::Serve)?;
     output::result(&format!("http://{address}/\n"));
-    axum::serve(listener, router(root, address.port()))
-        .with_graceful_shutdown(async move { stop.wait().await })
-        .await
-        .map_err(ServeError::Serve)?;
+    axum::serve(listener, router(root, address.port())).await.map_err(ServeError::Serve)?;
     Ok(Tally::single_success())
 }

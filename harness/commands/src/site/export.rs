@@ -6,7 +6,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use campaign::executor::disk_space::spare_bytes;
 use campaign::executor::exported::{self, ExportOptions, FileKind};
 use campaign::executor::file_tree::{create_folder, no_results, remove_folder};
 use campaign::executor::folder::{FolderLock, INDEX, RUNS};
@@ -15,6 +14,7 @@ use platform::output;
 use record::program;
 use report::exit_code::Tally;
 use report::{files, words};
+use runner::run::records::disk_space::spare_bytes;
 use runner::run::records::own_files::{self, OwnFile};
 use runner::usage::{BadUsage, bytes};
 

@@ -1,7 +1,7 @@
 //! Enters new namespaces, without root and without a helper program.
 //!
 //! ```text
-//! outer (the process a person started)          waits, forwards INT, TERM and HUP, exits with
+//! outer (the process a person started)          waits, forwards requests to stop, exits with
 //!   └─ inner (pid 1 of a new pid namespace)     the code of the inner one, which is the harness
 //! ```
 //!
@@ -12,7 +12,6 @@
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
-use std::mem::MaybeUninit;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::PathBuf;
@@ -24,14 +23,13 @@ use nix::mount::{MsFlags, mount};
 use nix::poll::{PollFd, PollFlags, PollTimeout};
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::prctl;
-use nix::sys::signal::{self, SaFlags, SigAction, SigHandler, SigSet, SigmaskHow, Signal};
+use nix::sys::signal::{self, SigHandler, SigSet, SigmaskHow, Signal};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{ForkResult, Pid, fork, getegid, geteuid, pipe2, setpgid};
 use procfs::process::Process;
 
 use super::netlink::Route;
-use crate::PlatformError;
-use crate::own_process::hangup_is_ignored;
+use crate::{PlatformError, stop};
 
 /// Options of [`enter`].
 #[derive(Debug, Clone, Copy)]
@@ -73,9 +71,6 @@ pub enum EnterError {
     Step(#[from] PlatformError),
 }
 
-/// Signals that are passed on to the inner process.
-const FORWARDED: [Signal; 3] = [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP];
-
 /// Signals closer together than this count as one: a signal to a process group may arrive from its
 /// sender and from `timeout(1)`, for instance, while a person takes longer to press Ctrl-C again.
 const REPEAT_GAP: Duration = Duration::from_millis(100);
@@ -101,7 +96,8 @@ pub fn enter_keeping(options: &EnterOptions, needed: &[PathBuf]) -> Result<Enter
     // The write end stays with the outer process, so its death is noticed even before the death
     // signal is armed. getppid() does not help: it is 0 in a pid 1.
     let (alive, parent) = pipe2(OFlag::O_CLOEXEC).map_err(|e| os("make a pipe", e))?;
-    let waited: SigSet = FORWARDED.into_iter().chain([Signal::SIGCHLD]).collect();
+    let forwarded = stop::SIGNALS.into_iter().flat_map(Signal::try_from);
+    let waited: SigSet = forwarded.chain([Signal::SIGCHLD]).collect();
     let mut mask = SigSet::empty();
     signal::sigprocmask(SigmaskHow::SIG_BLOCK, Some(&waited), Some(&mut mask))
         .map_err(|e| os("block signals", e))?;
@@ -227,32 +223,9 @@ fn become_inner(alive: &OwnedFd, mask: &SigSet) -> Result<(), PlatformError> {
             .map_err(|e| os("ignore the terminal's stop signals", e))?;
     }
     // Pid 1 ignores signals without a handler.
-    let action = SigAction::new(
-        SigHandler::Handler(exit_unless_replaced),
-        SaFlags::SA_RESTART,
-        SigSet::empty(),
-    );
-    for signal in FORWARDED {
-        // SAFETY: the handler only makes async-signal-safe calls.
-        unsafe { signal::sigaction(signal, &action) }.map_err(|e| os("install a handler", e))?;
-    }
+    stop::listen();
     signal::sigprocmask(SigmaskHow::SIG_SETMASK, Some(mask), None)
         .map_err(|e| os("unblock signals", e))
-}
-
-/// Exits as an ordinary process would, unless another handler was installed since then; handlers
-/// such as tokio's call the one that they replaced.
-extern "C" fn exit_unless_replaced(signal: libc::c_int) {
-    let mut current = MaybeUninit::<libc::sigaction>::zeroed();
-    // SAFETY: sigaction without a new action only fills `current`; it and _exit are
-    // async-signal-safe, and the all-zero value of `current` is valid if the call fails.
-    unsafe {
-        libc::sigaction(signal, std::ptr::null(), current.as_mut_ptr());
-        let ours = exit_unless_replaced as extern "C" fn(libc::c_int) as usize;
-        if current.assume_init().sa_sigaction == ours {
-            libc::_exit(128 + signal);
-        }
-    }
 }
 
 /// Runs in the outer process: passes signals on until the inner process ends, then exits with its
@@ -274,7 +247,7 @@ fn supervise(inner: Pid, waited: &SigSet, alive: OwnedFd) -> ! {
                 Err(_) => break 255,
             }
         }
-        if signal == Signal::SIGHUP && hangup_is_ignored() {
+        if signal == Signal::SIGHUP && stop::hangup_is_ignored() {
             continue;
         }
         if last.is_some_and(|(same, at)| same == signal && at.elapsed() < REPEAT_GAP) {

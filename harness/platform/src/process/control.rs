@@ -337,6 +337,10 @@ impl ProcessControl for NodeProcesses {
         self.watcher.children().take_ends(node)
     }
 
+    fn record_crash_stacks(&self) {
+        self.watcher.crash_stacks().is_enabled = true;
+    }
+
     fn crash_stack(
         &self,
         node: NodeId,

@@ -4,6 +4,9 @@
 //! a signal or starts another thread. Core files would depend on a setting of the whole machine, and
 //! an injected handler would change the program.
 //!
+//! Tracing is off unless a run asks for it, because it changes the program too: a traced thread wakes up for
+//! signals that it ignores, so a call such as `epoll_wait` fails with EINTR where it otherwise never does.
+//!
 //! A process with a handler for SIGSEGV is left alone. Go, the JVM and sanitizers have one; they report
 //! crashes themselves, and need many signals, or ptrace, for their own purposes.
 //!
@@ -35,6 +38,7 @@ type Crashes = Arc<Mutex<Vec<CrashedThread>>>;
 
 #[derive(Debug, Default)]
 pub(super) struct CrashStacks {
+    pub(super) is_enabled: bool,
     /// The crashes since each node's last start, the oldest first.
     crashes: BTreeMap<NodeId, Crashes>,
     /// The tracing thread of each process. It returns whether the process may be traced again.

@@ -64,8 +64,11 @@ impl Watcher {
         self.crash_stacks.lock()
     }
 
-    /// Traces the processes of the last scan, for the stacks of their crashes.
+    /// Traces the processes of the last scan, for the stacks of their crashes, if the run has asked for that.
     pub(super) fn trace_processes(&self) {
+        if !self.crash_stacks().is_enabled {
+            return;
+        }
         let processes = self.children().traceable();
         self.crash_stacks().update(&processes);
     }

@@ -101,6 +101,11 @@ impl FaultEffects {
 }
 
 impl Evidence {
+    /// Whether the machine's disk was too full during the run, which may hide a real failure.
+    pub fn was_disk_too_full(&self) -> bool {
+        self.inconclusive.iter().any(|it| it.check == report::checklist::DISK_SPACE)
+    }
+
     pub(crate) fn set_failures(&mut self, failures: &[Failure]) {
         self.failures = failures.iter().map(|it| it.signature.clone()).collect();
         let caused = failures.iter().filter(|it| !it.caused_by.is_empty());

@@ -34,6 +34,7 @@ pub use report::checklist::{
     AGREEMENT, ASSERTIONS, CLUSTER, COMMANDS, CRASH, DURABILITY, PROGRESS as SPIN, REPLICAS, TERMS,
 };
 pub(crate) use report::checklist::{ENDS, STARVED};
+pub use stacks::Stack;
 
 /// The [`Signature::check`] of a failed recovery, and of a cluster that did not start.
 pub const RECOVERY: &str = "recovery";
@@ -178,6 +179,19 @@ impl Failure {
         self.exit = exit;
         self.stack = stack;
         self.all_nodes = if nodes.len() > 1 { nodes } else { Vec::new() };
+    }
+
+    /// Whether a process died of a crash signal, and neither its log nor a stack says where.
+    pub fn lacks_stack(&self) -> bool {
+        let mut ends = [&self.signature.ended, &self.exit].into_iter().flatten();
+        let is_crash_signal = |name: &String| {
+            let signal = name.parse::<nix::sys::signal::Signal>();
+            signal.is_ok_and(|signal| stacks::CRASH_SIGNALS.contains(&(signal as i32)))
+        };
+        [CRASH, START].contains(&self.signature.check.as_str())
+            && self.stack.is_none()
+            && self.signature.location.is_none()
+            && ends.any(is_crash_signal)
     }
 
     /// The nodes that had this failure.

@@ -46,6 +46,7 @@ use nemesis::fault::Requirement;
 use platform::disk::Disks;
 use platform::{NodeId, output};
 use record::program;
+use record::stop::{self, Reaction};
 use report::analysis::Judged;
 use report::effects::EFFECTS;
 use report::exit_code::{Exit, Tally};
@@ -70,6 +71,7 @@ use self::process::ChosenPlatform;
 use self::process::progress::ProgressPrinter;
 use self::process::stop::Stop;
 use self::records::SETTINGS;
+use self::records::disk_space::{self, DiskWatch};
 use self::records::live_run::LiveRun;
 use self::records::run_folder::RunFolder;
 use self::records::{cut_off, own_files, recorded_images, recorded_variables};
@@ -87,15 +89,24 @@ pub async fn execute_real_run(
 
     chosen: ChosenPlatform,
 ) -> Result<Option<Finished>, RunError> {
-    let stop = Stop::listen()?;
+    let reaction = stop::react(Reaction::WindDown);
+    let stop = Stop::of_process();
     let (run_folder, info) = create_run_folder(&options, &chosen.why, chosen.platform.notes())?;
     let progress = ProgressPrinter::new(options.is_silent(), options.spec.time_limit);
     progress.header(&info);
-    let Some((recorded, cluster)) =
-        start_and_record(&options, &chosen, &run_folder, progress, stop).await?
-    else {
-        return Ok(None);
-    };
+    let mut disk = DiskWatch::new(&run_folder.path(), options.spec.nodes);
+    let made = disk.during(start_and_record(&options, &chosen, &run_folder, progress, stop)).await;
+    let was_disk_too_full = disk.look();
+    let made = made.inspect_err(|_| match was_disk_too_full {
+        true => output::note(&format!("warning: {}", report::withdrawal::DISK_TOO_FULL)),
+        false => detection::stacks::advice(&run_folder.path(), &options.spec)
+            .lines()
+            .for_each(output::note),
+    });
+    let Some((mut recorded, cluster)) = made? else { return Ok(None) };
+    recorded.facts.was_disk_too_full = was_disk_too_full;
+    // The files now have all that `report` or a continued campaign needs to check the run.
+    drop(reaction);
     let finished = conclude(&options, &info, recorded, &run_folder).await;
     if finished.results.exit() == Exit::Valid && !options.spec.keep_data {
         cluster.remove_data();
@@ -111,6 +122,7 @@ pub fn create_run_folder(
     platform_notes: Vec<String>,
 ) -> Result<(RunFolder, RunInfo), RunError> {
     let spec = &options.spec;
+    disk_space::refuse_if_too_full(&spec.out)?;
     let started = jiff::Timestamp::now();
     let group = format!("{}-{}", options.workload_names(), options.fault_names());
     let time = started.strftime("%Y%m%dT%H%M%SZ").to_string();
@@ -146,6 +158,9 @@ pub fn build_system_and_cluster(
     let spec = &options.spec;
     if chosen.namespaces.is_some() {
         platform::machine::link_run(&run_folder.path())?;
+    }
+    if spec.crash_stacks {
+        chosen.platform.process().record_crash_stacks();
     }
     let system: Arc<dyn System> = Arc::from((options.system.build)(SystemOptions {
         cluster: run_folder.name().to_owned(),
@@ -230,14 +245,9 @@ pub(crate) async fn start_and_record(
     let setting = Setting { options, chosen, run_folder };
     let (stop_watch, watch_stopped) = tokio::sync::oneshot::channel();
     let watch = (!spec.is_simulated()).then(|| tokio::spawn(cluster.clone().watch(watch_stopped)));
-    let mut recorded =
-        run_recorded_phases(setting, &system, &cluster, progress, stop.clone()).await;
+    let recorded = run_recorded_phases(setting, &system, &cluster, progress, stop.clone()).await;
     drop(stop_watch);
-    let was_disk_full = matches!(OptionFuture::from(watch).await, Some(Ok(true)));
-    if let Ok(recorded) = &mut recorded {
-        let full = "the disk with the results was full during the run";
-        recorded.facts.harness_failures.extend(was_disk_full.then(|| full.to_owned()));
-    }
+    OptionFuture::from(watch).await;
     if spec.hold && recorded.is_ok() && !stop.is_requested() {
         output::note(&format!(
             "the nodes keep running until Ctrl-C; to reach them, try: {} exec {} -- server ctl status",
@@ -245,6 +255,7 @@ pub(crate) async fn start_and_record(
             relative_to_cwd(run_folder.path())
         ));
         stop.wait().await;
+        stop::dismiss();
     }
     drop(live_run);
     remove_run_data(options, &system, &cluster).await;
@@ -409,7 +420,8 @@ fn print_results(options: &ResolvedRun, judged: &Judged<'_>, run_folder: &RunFol
         let path = relative_to_cwd(run_folder.file("report.html"));
         let summary = detection::summary(&run_folder.path(), judged, &path);
         let next = next_steps(options, judged.results.exit(), run_folder);
-        output::result(&format!("{summary}{next}\n"));
+        let stacks = detection::stacks::advice(&run_folder.path(), &options.spec);
+        output::result(&format!("{summary}{stacks}{next}\n"));
     }
 }
 
@@ -430,7 +442,7 @@ fn next_steps(options: &ResolvedRun, exit: Exit, run_folder: &RunFolder) -> Stri
                 ""
             )
         }
-        Exit::Unknown => {
+        Exit::Unknown if !options.spec.crash_stacks => {
             "next        docs/guides/unknown.md has a remedy for each reason\n".to_owned()
         }
         _ => String::new(),

@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 
 /// Options that are left out: those that only affect the output of a run, and those that the steps
 /// replace.
-const NOT_KEPT: [&str; 8] =
-    ["faults", "hold", "json", "keep-data", "out", "quiet", "runs", "scenario"];
+const NOT_KEPT: [&str; 9] =
+    ["crash-stacks", "faults", "hold", "json", "keep-data", "out", "quiet", "runs", "scenario"];
 
 /// Options with which commands observe the runs that they start.
 pub(crate) const INTERNAL: [&str; 6] =

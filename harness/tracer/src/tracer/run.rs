@@ -6,6 +6,7 @@ use std::os::fd::AsFd;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use ::record::stop::{self, Reaction};
 use nix::fcntl::OFlag;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::personality::{self, Persona};
@@ -23,8 +24,6 @@ use crate::{Fingerprint, FixedPlaces, IMAGES, NodeData, Outcome, Setup, WorldErr
 /// Interval at which a request to stop is polled for, in milliseconds.
 const LOOK: u16 = 200;
 
-/// A second request to stop after this time ends the world at once.
-const REPEATED: Duration = Duration::from_millis(500);
 /// Time that the tracer gets to save the logs after an abort.
 const ABORT_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -37,18 +36,29 @@ struct Failure {
 
 /// Runs a world until its first program has ended. Must be called while the process has one thread.
 ///
-/// SIGINT, SIGTERM and SIGHUP go to the first program as SIGINT. A second one, at least half a
-/// second after the first, aborts the world.
+/// A request to stop goes to the first program as SIGINT. A second one aborts the world.
 ///
 /// # Errors
 /// Fails if the machine does not allow such a world, or if the world cannot go on.
 pub fn trace_world(options: WorldOptions, setup: Setup) -> Result<(Outcome, NodeData), WorldError> {
+    trace_world_while(options, setup, &mut || {})
+}
+
+/// Like [`trace_world`], but calls `meanwhile` several times a second, because the caller can have no other thread.
+///
+/// # Errors
+/// Fails as [`trace_world`] does.
+pub fn trace_world_while(
+    options: WorldOptions,
+    setup: Setup,
+    meanwhile: &mut dyn FnMut(),
+) -> Result<(Outcome, NodeData), WorldError> {
     let failed =
         |what| move |errno: nix::errno::Errno| WorldError::Start { what, source: errno.into() };
     check_personality()?;
     let (answer, answers) = pipe2(OFlag::O_CLOEXEC).map_err(failed("make a pipe"))?;
     let (requests, request) = pipe2(OFlag::O_CLOEXEC).map_err(failed("make a pipe"))?;
-    let before = signals::install_handlers();
+    let _reaction = stop::react(Reaction::PassOn);
     // SAFETY: this process has one thread.
     match unsafe { fork() }.map_err(failed("fork the tracer"))? {
         ForkResult::Child => {
@@ -60,8 +70,7 @@ pub fn trace_world(options: WorldOptions, setup: Setup) -> Result<(Outcome, Node
         ForkResult::Parent { child } => {
             drop((answers, requests));
             let mut data = NodeData { tracer: Some(child), request: request.into() };
-            let text = read(answer.into(), child);
-            signals::restore_handlers(before);
+            let text = read(answer.into(), child, meanwhile);
             let text =
                 text.map_err(|source| WorldError::Start { what: "read from the tracer", source })?;
             let ended: Result<Outcome, Failure> = serde_json::from_slice(&text).map_err(|_| {
@@ -131,23 +140,23 @@ fn with_fingerprint(mut outcome: Outcome, places: &FixedPlaces) -> Outcome {
 }
 
 /// Reads the line that the tracer writes, and passes signals on to it meanwhile.
-fn read(mut answer: File, tracer: Pid) -> io::Result<Vec<u8>> {
+fn read(mut answer: File, tracer: Pid, meanwhile: &mut dyn FnMut()) -> io::Result<Vec<u8>> {
     let mut text = Vec::new();
-    let mut requested: Option<Instant> = None;
+    let mut passed_on = 0;
     let mut aborted: Option<Instant> = None;
     loop {
         if aborted.is_some_and(|since| since.elapsed() > ABORT_TIMEOUT) {
             let _ = kill(tracer, Signal::SIGKILL);
         }
-        if signals::stop_was_requested() {
-            let signal = match requested {
-                Some(first) if first.elapsed() > REPEATED => {
-                    aborted.get_or_insert_with(Instant::now);
-                    signals::ABORT
-                }
-                _ => Signal::SIGINT,
+        meanwhile();
+        if passed_on < stop::requests() {
+            passed_on += 1;
+            let signal = if passed_on == 1 {
+                Signal::SIGINT
+            } else {
+                aborted.get_or_insert_with(Instant::now);
+                signals::ABORT
             };
-            requested.get_or_insert_with(Instant::now);
             // The tracer may have ended.
             let _ = kill(tracer, signal);
         }

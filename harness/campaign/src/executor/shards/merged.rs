@@ -10,7 +10,6 @@ use runner::run::simulation::kept_files;
 use serde::{Deserialize, Serialize};
 
 use super::ShardRecord;
-use crate::executor::disk_space::spare_bytes;
 use crate::executor::file_tree::{copy_file, create_folder, files_below, is_below, remove_folder};
 use crate::executor::folder::RUNS;
 use crate::executor::node_data;
@@ -115,7 +114,7 @@ fn import(
         if !is_shared && !file.ends_with(own_files::RECORD) && fs::hard_link(file, &copy).is_ok() {
             continue;
         }
-        if file.metadata()?.len() > spare_bytes(to) {
+        if file.metadata()?.len() > runner::run::records::disk_space::spare_bytes(to) {
             let from = from.display();
             output::note(&format!("warning: {from} is left out: the disk is nearly full"));
             remove_folder(to)?;

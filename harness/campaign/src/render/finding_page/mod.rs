@@ -195,7 +195,8 @@ impl ShownRun {
     ) -> Option<ShownRun> {
         let recorded = RecordedRun::read(folder).ok()?;
         let results = recorded_run::results(folder).ok()?;
-        let failure = detection::find(folder, &finding.signature().in_any_workload())?;
+        let mut failure = detection::find(folder, &finding.signature().in_any_workload())?;
+        failure.stack = failure.stack.or_else(|| finding.explanation.stack.clone());
         let mut scenario = kept_test(folder, finding, evaluation)?;
         scenario.about = finding.title();
         let clues = FailureContext::new(folder, &recorded, &failure, usual);

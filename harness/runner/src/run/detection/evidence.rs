@@ -5,7 +5,7 @@ use std::path::Path;
 
 use nemesis::FaultClass;
 use record::FaultRecord;
-use report::checklist::{CRASH, DURABILITY, EXERCISED, NOT_CHECKED};
+use report::checklist::{CRASH, DISK_SPACE, DURABILITY, EXERCISED, NOT_CHECKED};
 use report::exit_code::Exit;
 use report::numbers::RecoveryOutcome;
 use report::recorded_run::{self, RecordedRun};
@@ -50,6 +50,14 @@ pub fn read(run: &Path, results: Option<&Results>) -> Evidence {
     let faults = recorded_run::faults(run).unwrap_or_default();
     let failures = detection::read(run);
     let mut inconclusive_checks = results.map(inconclusive_checks).unwrap_or_default();
+    if results.is_none() && detection::was_disk_too_full(run) {
+        let reason = report::withdrawal::DISK_TOO_FULL.to_owned();
+        inconclusive_checks.push(InconclusiveCheck::new(
+            InconclusiveKind::Undecided,
+            DISK_SPACE,
+            reason,
+        ));
+    }
     for inconclusive in inconclusive_checks
         .iter_mut()
         .filter(|inconclusive| inconclusive.check == COMMANDS && has_hung_command(run))
@@ -178,6 +186,8 @@ fn inconclusive_checks(results: &Results) -> Vec<InconclusiveCheck> {
             Verdict::Unknown if [CLUSTER, STARVED].contains(&check.name.as_str()) => {
                 InconclusiveKind::Undecided
             }
+            // The full disk may have hidden a violation, or may be blamed for a real one.
+            Verdict::Unknown if check.name == DISK_SPACE => InconclusiveKind::Undecided,
             // A stopped run does not wait for final reads that fail.
             Verdict::Unknown if check.name == "final-reads" && results.facts.interrupted => {
                 InconclusiveKind::Undecided

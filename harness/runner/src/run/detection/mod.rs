@@ -16,11 +16,13 @@
 //! | `unwritten.rs` | finds reads of values that no client wrote |
 //! | `first_violation.rs` | finds the faults that began too late to have caused a violation |
 //! | `evidence.rs` | adds the inconclusive checks and the conditions of the run |
+//! | `stacks.rs` | shows the stacks of crashes, or the command that records them |
 //! | `stored.rs` | reconstructs the failures of nodes for runs of earlier releases |
 
 pub mod causes;
 pub mod evidence;
 mod first_violation;
+pub mod stacks;
 mod stale_reads;
 mod stored;
 mod unwritten;
@@ -75,8 +77,13 @@ pub fn read(run: &Path) -> Vec<Failure> {
     let listed = || Some(list(run, &recorded_run::results(run).ok()?));
     read_file(&run.join(FILE))
         .or_else(listed)
-        .or_else(|| read_file(&run.join(OF_NODES)))
+        .or_else(|| read_file(&run.join(OF_NODES)).filter(|_| !was_disk_too_full(run)))
         .unwrap_or_default()
+}
+
+/// Whether the machine's disk was too full during the run in the folder `run`, which then has no failures.
+pub fn was_disk_too_full(run: &Path) -> bool {
+    run.join(recorded_run::DISK_WAS_TOO_FULL).exists()
 }
 
 /// The first failure of the run in the folder `run` that matches `wanted`.

@@ -291,6 +291,7 @@ pub async fn run_recorded_phases(
     let waited = episodes
         .as_mut()
         .map_or(Some(Duration::ZERO), |episodes| episodes.hand_over(&mut facts, &mut recovery));
+    let stop_of_recovery = stop.clone();
     let recover = async {
         if adapter_file.has_own_load() {
             let measured = async {
@@ -342,10 +343,21 @@ pub async fn run_recorded_phases(
         }
     };
     crash_watch.note_heal();
-    crash_watch.unless_crashed(recover).await;
+    let mut is_given_up =
+        stop_of_recovery.unless_given_up(crash_watch.unless_crashed(recover)).await.is_none();
+    if is_given_up {
+        recovery = recovery::Recovery::new(options);
+        facts.final_heal = None;
+        if adapter_file.has_own_load()
+            && let Err(error) = dispatcher.await_open_operations().await
+        {
+            facts.harness_failures.push(output::format_error_chain(&error));
+        }
+    }
     let mut node_checks = Vec::new();
     // Final reads could drain what a negative control must lose. It makes them only to explain a violation.
-    let is_cut_short = crash_watch.crashed.is_some()
+    let mut is_cut_short = is_given_up
+        || crash_watch.crashed.is_some()
         || spec.control.is_some()
             && (is_rehearsal || !control::has_violation(options, &dispatcher));
     if let Some(node) = crash_watch.crashed {
@@ -358,9 +370,11 @@ pub async fn run_recorded_phases(
     }
     recovery.note(&mut facts);
     if let Some(settle) = options.settle_time().filter(|_| !is_cut_short) {
-        // Also after Ctrl-C, because early final reads would look like lost writes.
-        tokio::time::sleep(settle).await;
+        is_given_up = stop.clone().unless_given_up(tokio::time::sleep(settle)).await.is_none();
+        // Early final reads would look like lost writes.
+        is_cut_short = is_given_up;
     }
+    facts.interrupted |= is_given_up;
     if facts.recovery.is_some()
         && facts.proved.is_none()
         && facts.harness_failures.is_empty()
@@ -398,7 +412,7 @@ pub async fn run_recorded_phases(
             Err(error) => facts.harness_failures.push(output::format_error_chain(&error)),
         }
     }
-    if checklist.has(LEADERS) && facts.recovery.is_some() {
+    if checklist.has(LEADERS) && facts.recovery.is_some() && !is_given_up {
         match each_leader::read(system.as_ref(), cluster, &mut dispatcher).await {
             Ok(check) => node_checks.push(check),
             Err(error) => facts.harness_failures.push(output::format_error_chain(&error)),
@@ -601,7 +615,7 @@ pub enum RunError {
     /// Writing the history failed, or a worker or the nemesis did.
     #[error(transparent)]
     Runner(#[from] RunnerError),
-    /// The thread of the nemesis or the signal handlers could not be started.
+    /// The machine lacks something that the run needs, such as a thread or disk space.
     #[error("cannot prepare the run: {0}")]
     Prepare(#[from] std::io::Error),
 }

@@ -13,6 +13,11 @@ use crate::usage::BadUsage;
 pub fn check(spec: &RunSpec, adapter_file: &Adapter) -> Result<(), BadUsage> {
     let refuse = |text: String| Err(BadUsage(format!("--world simulated {text}")));
     check_adapter_file(adapter_file)?;
+    if spec.crash_stacks {
+        return refuse(
+            "does not need --crash-stacks, because every crash has its stack".to_owned(),
+        );
+    }
     if spec.hold {
         return refuse(
             "does not support --hold, because simulated nodes cannot be reached from outside\n\

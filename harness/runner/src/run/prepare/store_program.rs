@@ -49,7 +49,7 @@ pub(in crate::run) fn find(
     let expected = "a breakwater-server or breakwater program, its folder, or `built-in`";
     let path = file(given)
         .ok_or_else(|| refuse("no program of the built-in store was found", expected))?;
-    let version = Command::new(&path).arg("--version").stdin(Stdio::null()).output();
+    let version = record::stop::output(Command::new(&path).arg("--version").stdin(Stdio::null()));
     let version = version.map_err(|error| refuse(&format!("cannot run it: {error}"), expected))?;
     let subcommand = subcommand(&String::from_utf8_lossy(&version.stdout)).ok_or_else(|| {
         refuse("its --version output is not that of the built-in store", expected)

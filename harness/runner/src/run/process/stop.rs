@@ -1,19 +1,19 @@
-//! Ctrl-C: the first one ends the run in an orderly way, the second one ends the process. SIGTERM
-//! does the same. SIGHUP only ever counts as the first, because a closed terminal sends several.
+//! The request to stop, as the asynchronous parts of a run wait for it. [`record::stop`] has the signals.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures_util::future::OptionFuture;
-use platform::own_process::hangup_is_ignored;
-use report::exit_code;
+use record::stop;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
 
-/// Signals closer together than this count as one: `timeout` sends one to the process and one to
-/// the group, while a person takes longer to press Ctrl-C again.
-const REPEAT_GAP: Duration = Duration::from_millis(100);
+/// Time that a wait gets if the user has stopped the run before it. A healthy cluster recovers in this time, so its
+/// final reads can still show a lost write.
+const PATIENCE: Duration = Duration::from_secs(5);
+/// Time that a wait gets after the user has stopped the run during it.
+const LAST_CHANCE: Duration = Duration::from_secs(1);
 
-/// Tells the parts of a run that the user wants to stop it.
+/// Tells the parts of a run that it should stop.
 #[derive(Clone)]
 pub struct Stop {
     requested: watch::Receiver<bool>,
@@ -22,47 +22,59 @@ pub struct Stop {
 }
 
 impl Stop {
-    /// Starts to listen for SIGINT, SIGTERM and SIGHUP. Must be called inside the runtime.
-    pub fn listen() -> std::io::Result<Stop> {
-        let mut interrupt = signal(SignalKind::interrupt())?;
-        let mut terminate = signal(SignalKind::terminate())?;
-        // A handler would undo `nohup`.
-        let mut hangup =
-            (!hangup_is_ignored()).then(|| signal(SignalKind::hangup())).transpose()?;
-        let (sender, requested) = watch::channel(false);
+    /// Follows the requests to this process, whose caller has chosen to [wind down](stop::Reaction::WindDown). Must be
+    /// called inside the runtime.
+    pub fn of_process() -> Stop {
+        let (sender, requested) = watch::channel(stop::is_requested());
         tokio::spawn(async move {
-            let mut first: Option<Instant> = None;
-            loop {
-                tokio::select! {
-                    _ = interrupt.recv() => {}
-                    _ = terminate.recv() => {}
-                    Some(_) = OptionFuture::from(hangup.as_mut().map(Signal::recv)), if first.is_none() => {}
-                }
-                match first {
-                    Some(first) if first.elapsed() < REPEAT_GAP => continue,
-                    // All processes in the harness's namespaces end with this process.
-                    Some(_) => std::process::exit(exit_code::INTERRUPTED_TWICE),
-                    None => first = Some(Instant::now()),
-                }
-                tracing::warn!(
-                    "stopping: healing faults and checking the history so far; press Ctrl-C again \
-                     to exit at once"
-                );
-                let _ = sender.send(true);
+            while !stop::is_requested() {
+                tokio::time::sleep(stop::POLL_INTERVAL).await;
             }
+            let _ = sender.send(true);
         });
-        Ok(Stop { requested, ends_faults: watch::channel(false).1 })
+        Stop { requested, ends_faults: watch::channel(false).1 }
     }
 
-    /// Also listens for SIGUSR1, with which a simulation ends the faults when it branches.
-    pub(crate) fn with_branches(self) -> std::io::Result<Stop> {
+    /// Listens for the signals of the tracer, because polling would add events to the simulation. The tracer sends
+    /// SIGUSR1 to end the faults when the simulation branches. Must be called inside the runtime.
+    pub(crate) fn in_simulation() -> std::io::Result<Stop> {
+        let mut interrupt = signal(SignalKind::interrupt())?;
+        let mut terminate = signal(SignalKind::terminate())?;
+        let mut hangup =
+            (!stop::hangup_is_ignored()).then(|| signal(SignalKind::hangup())).transpose()?;
+        let (sender, requested) = watch::channel(false);
+        tokio::spawn(async move {
+            tokio::select! {
+                _ = interrupt.recv() => {}
+                _ = terminate.recv() => {}
+                Some(_) = OptionFuture::from(hangup.as_mut().map(Signal::recv)) => {}
+            }
+            let _ = sender.send(true);
+        });
         let mut branched = signal(SignalKind::user_defined1())?;
         let (sender, ends_faults) = watch::channel(false);
         tokio::spawn(async move {
             branched.recv().await;
             let _ = sender.send(true);
         });
-        Ok(Stop { ends_faults, ..self })
+        Ok(Stop { requested, ends_faults })
+    }
+
+    /// Completes a `wait` that records nothing of value, or gives it up soon after the user has stopped a real run.
+    pub(crate) async fn unless_given_up<T>(mut self, wait: impl Future<Output = T>) -> Option<T> {
+        let time = if self.is_requested() { PATIENCE } else { LAST_CHANCE };
+        let give_up = async {
+            self.wait().await;
+            if !stop::is_by_user() {
+                std::future::pending::<()>().await;
+            }
+            tokio::time::sleep(time).await;
+        };
+        tokio::select! {
+            biased;
+            result = wait => Some(result),
+            () = give_up => None,
+        }
     }
 
     /// Completes when the faults should end, and the operations go on.

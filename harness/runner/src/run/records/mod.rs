@@ -1,6 +1,7 @@
 //! The folders of runs, and what other processes learn from them.
 
 pub mod cut_off;
+pub mod disk_space;
 pub mod find_runs;
 pub mod live_run;
 pub mod own_files;

@@ -25,12 +25,13 @@ pub enum RunFile {
     Internal,
 }
 
-const PRINTED: [&str; 28] = [
+const PRINTED: [&str; 29] = [
     "clients.log",
     commands::FILE,
     report::checklist::CONTROL_FILE,
     "control-history.jsonl",
     "costs.json",
+    report::recorded_run::DISK_WAS_TOO_FULL,
     "facts.json",
     "failures.json",
     "history.jsonl",

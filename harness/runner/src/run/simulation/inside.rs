@@ -21,7 +21,7 @@ pub fn is_inside() -> bool {
 
 /// Executes the run, and leaves what was recorded in its folder.
 pub async fn run(options: ResolvedRun) -> Result<Tally, RunError> {
-    let stop = Stop::listen()?.with_branches()?;
+    let stop = Stop::in_simulation()?;
     let chosen = platform_inside(&options);
     let progress = ProgressPrinter::new(options.is_silent(), options.spec.time_limit);
     // Every run has the same name here, so that the name changes nothing.

@@ -25,7 +25,7 @@ use tracer::Snapshot;
 use super::places;
 use super::repetition::{self, HarnessBuild};
 use crate::run::records::run_folder::CREATED;
-use crate::run::records::{KEPT_FILES, KEPT_FILES_POOL};
+use crate::run::records::{KEPT_FILES, KEPT_FILES_POOL, disk_space};
 
 const TREE: &str = "tree.json";
 const GIB_MAX: u64 = 2;
@@ -46,6 +46,10 @@ pub(super) fn keep(run: &Path, out: &Path) -> anyhow::Result<()> {
     });
     let size: u64 = snapshot.contents().map(|(_, _, size)| size).sum();
     ensure!(size <= GIB_MAX << 30, "they are larger than {GIB_MAX} GiB");
+    // The copies must not cost other runs their verdict.
+    let is_shared = |hash: &str| pool_of(run, out).join(hash).exists();
+    let new = snapshot.contents().filter(|(_, hash, _)| !is_shared(hash)).map(|(_, _, size)| size);
+    ensure!(new.sum::<u64>() <= disk_space::spare_bytes(run), "the disk is too full");
     let folder = run.join(KEPT_FILES);
     fs::create_dir(&folder)?;
     let write = || -> anyhow::Result<()> {

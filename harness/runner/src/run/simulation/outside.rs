@@ -37,6 +37,7 @@ use crate::run::logs::node_logs;
 use crate::run::prepare::resolved::ResolvedRun;
 use crate::run::prepare::{near, refusals};
 use crate::run::process::progress::ProgressPrinter;
+use crate::run::records::disk_space::DiskWatch;
 use crate::run::records::own_files;
 use crate::run::records::run_folder::RunFolder;
 use crate::run::spec::observation::{self, Observation};
@@ -183,7 +184,9 @@ fn trace(options: &ResolvedRun) -> anyhow::Result<Option<EndedSimulation>> {
             .open(folder.join(TRANSLATION))?;
         file.write_all(translation.as_bytes())?;
     }
-    let outcome = tracer::trace_world(world, setup);
+    let mut disk = DiskWatch::new(&folder, options.spec.nodes);
+    let outcome = tracer::trace_world_while(world, setup, &mut || _ = disk.look());
+    disk.look();
     // It is left only if the world has failed early.
     let _ = fs::remove_file(folder.join(TRANSLATION));
     fs::remove_file(folder.join(INSIDE))?;
@@ -225,6 +228,8 @@ fn trace(options: &ResolvedRun) -> anyhow::Result<Option<EndedSimulation>> {
         _ if let Some(spin) = &outcome.spin => spin::record(&folder, spin, &ended, outcome.began)?,
         exit_code::VALID => {}
         exit_code::UNKNOWN => return Ok(None),
+        // The harness inside got the signal before it had a handler.
+        exit_code::INTERRUPTED_TWICE if platform::stop::is_requested() => return Ok(None),
         status => {
             let last_output = node_logs::tail(&folder.join(tracer::OUTPUT), OUTPUT_LINES);
             let mut text = format!("the harness inside the simulation exited with code {status}");

@@ -307,6 +307,11 @@ pub struct RunSpec {
     /// End the run when a node panics or exits, without waiting for a recovery
     #[arg(long)]
     pub stop_at_crash: bool,
+    /// Trace real nodes with ptrace, to get the stack of a crash that another run has shown
+    ///
+    /// Tracing can disturb the nodes, so the run is always unknown.
+    #[arg(long)]
+    pub crash_stacks: bool,
 
     /// Only measure the rate that the system serves, on keys that no other run uses
     #[arg(skip)]

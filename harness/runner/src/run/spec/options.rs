@@ -160,6 +160,7 @@ options! {
     "spares" spares: pub fn spares(SpareClients);
     "stop-at" stop_at: pub fn stop_at(Duration);
     "stop-at-crash" stop_at_crash: pub fn stop_at_crash(bool);
+    "crash-stacks" crash_stacks: pub fn crash_stacks(bool);
     "rate-probe" rate_probe: pub fn rate_probe(bool);
     "control" control: pub fn control(Breakage);
     "election-limit" election_limit: pub fn election_limit(Duration);

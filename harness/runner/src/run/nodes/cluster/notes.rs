@@ -1,5 +1,4 @@
-//! Keeps a file with the harness's knowledge about the nodes, for the check of a run that is cut off. Also
-//! notices if the disk with the results runs full, because the nodes have their data on that disk.
+//! Keeps a file with the harness's knowledge about the nodes, for the check of a run that is cut off.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -7,18 +6,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use nix::errno::Errno;
-use nix::sys::statvfs::statvfs;
 use platform::{NodeId, ProcessState};
 use tokio::sync::oneshot;
 
 use super::Cluster;
 use crate::run::records::cut_off::NodeNotes;
 
-/// The interval at which the nodes and the disk are polled.
+/// The interval at which the nodes are polled.
 const INTERVAL: Duration = Duration::from_millis(100);
-/// A disk with fewer free bytes counts as full.
-const FREE_MIN: u64 = 256 << 10;
 
 pub(super) struct NotesFile {
     path: PathBuf,
@@ -32,45 +27,15 @@ impl Cluster {
         *self.notes.lock() = Some(NotesFile { path, nodes: BTreeMap::new(), written: Vec::new() });
     }
 
-    /// Notes the exits of nodes until `stop` completes. Returns whether the disk with the results was full
-    /// meanwhile. A full disk excuses what an injected one would.
-    pub(in crate::run) async fn watch(self: Arc<Self>, mut stop: oneshot::Receiver<()>) -> bool {
-        let (mut was_full, mut is_stopped) = (false, false);
-        // The lengths of the logs of the running nodes, when the disk last had room.
-        let mut lengths = Vec::from_iter(self.nodes.iter().map(|node| (*node, 0)));
+    /// Notes the exits of nodes until `stop` completes.
+    pub(in crate::run) async fn watch(self: Arc<Self>, mut stop: oneshot::Receiver<()>) {
         loop {
-            let length = |node: NodeId| fs::metadata(self.log(node)).map_or(0, |log| log.len());
-            let crashed = self.crashed_nodes();
-            let running = self.nodes.iter().filter(|node| !crashed.contains(node));
-            let now = Vec::from_iter(running.map(|node| (*node, length(*node))));
-            if self.is_disk_full() {
-                was_full = true;
-                lengths.iter().for_each(|(node, offset)| self.excuse_full_disk(*node, *offset));
-            } else {
-                lengths = now;
-            }
+            let is_stopped = tokio::time::timeout(INTERVAL, &mut stop).await.is_ok();
             self.note_exits();
             if is_stopped {
-                return was_full;
+                return;
             }
-            is_stopped = tokio::time::timeout(INTERVAL, &mut stop).await.is_ok();
         }
-    }
-
-    fn is_disk_full(&self) -> bool {
-        // Root may use the reserved blocks too, but a node may run as another user.
-        statvfs(&self.root).is_ok_and(|disk| {
-            disk.blocks() > 0 && disk.blocks_available() * disk.fragment_size() < FREE_MIN
-        })
-    }
-
-    fn excuse_full_disk(&self, node: NodeId, offset: u64) {
-        self.with_expected_errors(node, |expected| {
-            expected.outlived_errors(offset);
-            if !expected.disk_errors.contains(&Errno::ENOSPC) {
-                expected.disk_errors.push(Errno::ENOSPC);
-            }
-        });
     }
 
     fn note_exits(&self) {
