@@ -88,11 +88,12 @@ runs:
         WAIVE: ${{ inputs.waive }}
         KEEP_FILES: ${{ inputs.keep-files }}
         NAME: ${{ inputs.name }}
+        IS_RESULTS_FOLDER_NEW: ${{ steps.source.outputs.is-results-folder-new }}
 
     - name: Save the searches in the branch
       if: always() && steps.history.outcome == 'success'
       shell: bash
-      run: '"$GITHUB_ACTION_PATH/../../../.ci/history" save breakwater-results'
+      run: 'HARNESS="$HOME/.cache/breakwater-action/bin/breakwater" "$GITHUB_ACTION_PATH/../../../.ci/history" save breakwater-results'
       env:
         HISTORY_BRANCH: ${{ inputs.history-branch }}
         HISTORY_TOKEN: ${{ github.token }}

@@ -1,8 +1,7 @@
 //! Reads histories from files, folders of runs, and stdin.
 
-use std::fs::{File, Metadata};
+use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow};
@@ -128,11 +127,10 @@ impl Source {
 
     /// Whether this source reads `file`.
     pub(crate) fn reads(&self, file: &Path) -> bool {
-        let identity = |path: &Path| {
-            path.metadata().ok().filter(Metadata::is_file).map(|file| (file.dev(), file.ino()))
-        };
-        let mut read = self.parts.iter().chain([&self.path]);
-        identity(file).is_some_and(|file| read.any(|path| identity(path) == Some(file)))
+        self.parts
+            .iter()
+            .chain([&self.path])
+            .any(|path| report::output_path::is_same_file(path, file))
     }
 
     /// The name in messages.

@@ -22,6 +22,7 @@ use report::exit_code::Tally;
 use runner::failure::{CRASH, Evidence, FaultEffects, FaultsAndSettings, RunConditions, Signature};
 use runner::run::detection::evidence;
 use runner::run::prepare::subject::Subject;
+use runner::run::records::machine_paths::MachinePaths;
 use runner::usage::{BadUsage, duration};
 
 const OF_EARLIER_RUNS: [&str; 2] = [checklist::CONTROL, checklist::RATE_PROBE];
@@ -70,8 +71,10 @@ struct AcceptRunner<'a> {
 
 /// Must be called while the process has one thread.
 pub fn run(args: &AcceptArgs) -> anyhow::Result<Tally> {
-    let file = args.file.or_beside(kept_test::adapter_file_of(&args.finding).as_deref());
-    let accepted = if file.path().exists() { file.read()? } else { Accepted::default() };
+    let adapter_file = kept_test::adapter_file_of(&args.finding);
+    let file = args.file.or_beside(adapter_file.as_deref());
+    let read = || file.read().map(|accepted| accepted.for_adapter_file(adapter_file.as_deref()));
+    let accepted = if file.path().exists() { read()? } else { Accepted::default() };
     let path = file.path().display();
     let given = KeptTest::find(&args.finding, &accepted, &file)?;
     let replaced = given.entry.map(|position| &accepted.entries[position]);
@@ -98,10 +101,14 @@ pub fn run(args: &AcceptArgs) -> anyhow::Result<Tally> {
         ));
         return Ok(Tally::single_success());
     }
+    let mut paths = MachinePaths::of_command();
+    let origin = given.origin.canonicalize()?;
+    origin.ancestors().for_each(|folder| paths.join(MachinePaths::read(folder)));
+    paths.add_options(&given.spec(None)?.recorded());
     let runs = ChildRuns::prepare()?;
     // It is removed afterwards, so its name must be one that nobody else has chosen.
     let name = format!("accept-{:016x}", rand::random::<u64>());
-    let folder = given.origin.canonicalize()?.with_file_name(name);
+    let folder = origin.with_file_name(name);
     let lab = AcceptRunner {
         runs: &runs,
         folder,
@@ -123,7 +130,8 @@ pub fn run(args: &AcceptArgs) -> anyhow::Result<Tally> {
     kept_test::make_relative(&mut scenario, &std::env::current_dir()?);
     scenario.about.clear();
     let needs = finding.needs.clone();
-    let mut entry = Entry::new(issue.to_owned(), finding, scenario);
+    let mut entry =
+        Entry::new(issue.to_owned(), finding, scenario).without_private_values(&paths)?;
     entry.leave_out = replaced
         .filter(|_| args.leave_out.is_empty())
         .map_or(&args.leave_out, |old| &old.leave_out)
@@ -133,7 +141,7 @@ pub fn run(args: &AcceptArgs) -> anyhow::Result<Tally> {
     let entry = file.add(entry, replaced.map(|old| old.issue.as_str()))?;
     let mut text = lines(&entry, needs.map(|needs| needs.to_string()));
     if args.finding.is_dir() {
-        let remaining = file.read()?.unaccepted_failures(&evidence::of_run(&args.finding)?);
+        let remaining = read()?.unaccepted_failures(&evidence::of_run(&args.finding)?);
         text.extend(remaining.iter().map(|failure| format!("still fails {failure}\n")));
     }
     output::result(&format!("{text}file        {path}; commit it\n"));

@@ -9,8 +9,9 @@ use campaign::suites::archive::metrics_of;
 use clap::Args;
 use platform::output;
 use report::exit_code::{Exit, Tally};
-use report::files;
+use report::{files, output_path};
 use runner::run::command_line::quoted;
+use runner::usage::BadUsage;
 
 /// Options of `compare`.
 #[derive(Debug, Args)]
@@ -44,6 +45,9 @@ pub struct CompareArgs {
 /// Compares two suite runs or two groups of runs. Having nothing to compare is a failure.
 pub fn run(spec: &CompareSpec) -> anyhow::Result<Tally> {
     let CompareSpec { args, fail_on_regression, waivers } = spec;
+    if let Some(page) = &args.page {
+        output_path::check("--html", page, [&*args.a, &args.b]).map_err(BadUsage)?;
+    }
     let nights = metrics_of(&args.a).zip(metrics_of(&args.b));
     let nights = nights.filter(|(a, b)| a.cases.keys().any(|case| b.cases.contains_key(case)));
     let could_take_turns = nights.is_none();

@@ -82,6 +82,10 @@ pub fn run(args: &DebugArgs) -> anyhow::Result<Tally> {
     repetition::warn_of_maker(&args.run);
     let again = rerun::read_original_spec(&args.run)?;
     repetition::warn_of_changes(&args.run, again.adapter.as_deref());
+    if let Some(core) = &args.core {
+        let inputs = again.adapter.as_deref().into_iter().chain([&*args.run]);
+        report::output_path::check("--core", core, inputs).map_err(BadUsage)?;
+    }
     let places = repetition::places_now(&args.run, again.adapter.as_deref()).unwrap_or_default();
     let out = args.run.join("debug");
     let _lock = FolderLock::create(&out)?;

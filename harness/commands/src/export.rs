@@ -3,8 +3,10 @@
 use std::fs::FileType;
 use std::path::{Path, PathBuf};
 
-use campaign::executor::exported::{self, ExportOptions};
-use campaign::executor::file_tree::{copy_file, entries, files_below, remove_folder, total_size};
+use campaign::executor::exported::{Export, ExportOptions};
+use campaign::executor::file_tree::{
+    create_folder, entries, files_below, remove_folder, total_size,
+};
 use campaign::executor::shards::FailedStart;
 use clap::Args;
 use platform::output;
@@ -50,6 +52,11 @@ pub fn run(args: &ExportArgs) -> anyhow::Result<Tally> {
         words::count(total_size(&files)?),
         out.display()
     ));
+    if args.options.has_private_files() {
+        output::note(
+            "warning: the included files may contain passwords and keys, so read them before you share them",
+        );
+    }
     Ok(Tally::single_success())
 }
 
@@ -72,10 +79,21 @@ fn find_results(folder: &Path, depth: usize, found: &mut Vec<PathBuf>) -> anyhow
 
 fn copy_results(args: &ExportArgs, folder: &Path) -> anyhow::Result<()> {
     let ExportArgs { results, out, options } = args;
-    let files = match FailedStart::read(folder) {
-        Some(failed) => return copy_file(&failed.file, results, out),
+    let failed = FailedStart::read(folder);
+    let files = match failed {
+        Some(_) => Vec::new(),
         None if is_campaign(folder) => own_files::of_campaign(folder),
         None => own_files::list_below(folder),
     };
-    files.iter().try_for_each(|file| exported::copy(file, results, out, options))
+    // The campaign above a single run has recorded the paths of its command line.
+    let above = folder.ancestors().map(Path::to_owned);
+    let export =
+        Export::new([results, out], options, files.iter().map(|it| it.owner.clone()).chain(above))?;
+    if let Some(FailedStart { file, .. }) = failed {
+        let copy = out.join(file.strip_prefix(results)?);
+        copy.parent().map_or(Ok(()), create_folder)?;
+        std::fs::write(copy, export.text(&String::from_utf8_lossy(&std::fs::read(file)?)))?;
+    }
+    export.add(&files)?;
+    export.add_records(&files)
 }

@@ -16,8 +16,8 @@ use campaign::{search, suites};
 use clap::Args;
 use platform::output;
 use report::exit_code::{Exit, Tally};
-use report::files;
 use runner::run::process::relative_paths;
+use runner::run::records::machine_paths::MachinePaths;
 use runner::run::records::own_files;
 use runner::usage::BadUsage;
 
@@ -140,6 +140,9 @@ fn merge_round(
 ) -> anyhow::Result<Exit> {
     let night = folder.create()?;
     let _lock = FolderLock::take(&night.path)?;
+    let mut paths = MachinePaths::default();
+    parts.iter().for_each(|part| paths.join(MachinePaths::read(&part.folder)));
+    paths.record(&night.path)?;
     let merged =
         Merged { shards: parts.iter().map(|part| part.record.clone()).collect(), problems };
     let outcome = match group {
@@ -150,7 +153,7 @@ fn merge_round(
         // The shards are unchanged, and a folder that stays behind must not hide the first error.
         let _ = remove_folder(&night.path);
     })?;
-    files::write_json(&own_files::claim(night.path.join(MERGED))?, &merged)?;
+    own_files::write_state(&night.path.join(MERGED), &merged)?;
     relative_paths::print(&format!(
         "{}: {}{}\n{text}index       {}\n",
         output::one_line(group),

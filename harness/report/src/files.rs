@@ -62,6 +62,10 @@ pub enum WriteError {
     },
 }
 
+/// Writes one file of a run, and returns the path that the file got. The caller decides what becomes of a file
+/// that the user has changed.
+pub type Save = fn(&Path, &[u8]) -> Result<PathBuf, WriteError>;
+
 /// Writes `run.json` before the run starts. Creates the folder if necessary.
 pub fn write_run(folder: &Path, run: &RunInfo) -> Result<(), WriteError> {
     fs::create_dir_all(folder)
@@ -76,18 +80,20 @@ pub fn write_judged(
     folder: &Path,
     judged: &Judged<'_>,
     failures: &[ShownFailure],
+    save: Save,
 ) -> Result<PathBuf, WriteError> {
     let Judged { results, recording: Recording { run, facts, faults, .. }, measurement, .. } =
         judged;
-    write_json(&folder.join("results.json"), judged)?;
-    write_json(&folder.join(costs::FILE), &measurement.costs())?;
+    let [results_path, costs_path] = ["results.json", costs::FILE].map(|name| folder.join(name));
+    save(&results_path, json_text(&results_path, judged)?.as_bytes())?;
+    save(&costs_path, json_text(&costs_path, &measurement.costs())?.as_bytes())?;
     let log = interval_log::render(measurement, facts.began_at.unwrap_or_default());
-    write_atomically(&folder.join(interval_log::FILE), log.as_bytes())?;
+    save(&folder.join(interval_log::FILE), log.as_bytes())?;
     let path = folder.join("junit.xml");
     let xml = junit::render(run, facts, results, faults)
         .map_err(|source| WriteError::Xml { path: path.clone(), source })?;
-    write_atomically(&path, xml.as_bytes())?;
-    write_page(folder, judged, failures)
+    save(&path, xml.as_bytes())?;
+    write_page(folder, judged, failures, save)
 }
 
 /// Writes `report.html` alone, with the trace in the folder if there is one. Returns its path.
@@ -96,15 +102,17 @@ pub fn write_report(
     RecordedRun { info, facts, events, faults, .. }: &RecordedRun,
     results: &Results,
     failures: &[ShownFailure],
+    save: Save,
 ) -> Result<PathBuf, WriteError> {
     let recording = Recording::new(info, facts, events, faults);
-    write_page(folder, &Judged::from_earlier_results(folder, recording, results), failures)
+    write_page(folder, &Judged::from_earlier_results(folder, recording, results), failures, save)
 }
 
 fn write_page(
     folder: &Path,
     judged: &Judged<'_>,
     failures: &[ShownFailure],
+    save: Save,
 ) -> Result<PathBuf, WriteError> {
     let Judged {
         results, recording: Recording { run, facts, events, faults }, measurement, ..
@@ -122,9 +130,7 @@ fn write_page(
         lines: &lines,
     };
     let page = html::render_with(&input, measurement, Some(folder));
-    let path = folder.join("report.html");
-    write_atomically(&path, page.as_bytes())?;
-    Ok(path)
+    save(&folder.join("report.html"), page.as_bytes())
 }
 
 /// Points `<root>/latest` to the folder of a run in `root`, with a relative link.
@@ -143,10 +149,13 @@ pub fn link_latest(root: &Path, folder: &Path) -> Result<(), WriteError> {
 
 /// Writes a value as indented JSON.
 pub fn write_json(path: &Path, value: &impl Serialize) -> Result<(), WriteError> {
-    let mut text = serde_json::to_string_pretty(value)
-        .map_err(|source| WriteError::Json { path: path.to_owned(), source })?;
-    text.push('\n');
-    write_atomically(path, text.as_bytes())
+    write_atomically(path, json_text(path, value)?.as_bytes())
+}
+
+/// A value as indented JSON, for the file at `path`.
+pub fn json_text(path: &Path, value: &impl Serialize) -> Result<String, WriteError> {
+    let text = serde_json::to_string_pretty(value);
+    Ok(text.map_err(|source| WriteError::Json { path: path.to_owned(), source })? + "\n")
 }
 
 /// Writes a temporary file, syncs it, and renames it over the old one.
@@ -199,9 +208,13 @@ mod tests {
         fs::create_dir_all(folder.join("nodes/n1")).unwrap();
         fs::write(folder.join("nodes/n1/log"), "").unwrap();
         let recording = Recording::new(&run, &facts, &events, &[]);
-        let report =
-            write_judged(&folder, &Judged::from_earlier_results(&folder, recording, &results), &[])
-                .unwrap();
+        let report = write_judged(
+            &folder,
+            &Judged::from_earlier_results(&folder, recording, &results),
+            &[],
+            |path, bytes| write_atomically(path, bytes).map(|()| path.into()),
+        )
+        .unwrap();
         for _ in 0..2 {
             link_latest(root.path(), &folder).unwrap();
         }

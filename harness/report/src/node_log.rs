@@ -36,9 +36,9 @@ const ARRIVAL_DELAY_MAX: u64 = 50_000_000;
 /// The length that the log of a node had at some time.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub struct Arrival {
-    node: NodeId,
+    pub node: NodeId,
     time: u64,
-    length: u64,
+    pub length: u64,
 }
 
 impl Arrival {

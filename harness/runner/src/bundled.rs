@@ -7,6 +7,9 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use platform::output;
+use report::files;
+
 /// A built-in scenario.
 pub struct BundledScenario {
     pub name: &'static str,
@@ -143,10 +146,17 @@ pub fn resolve_adapter_path(path: &Path, results: &Path) -> io::Result<PathBuf> 
     let folder = results.join(EXAMPLE[0]);
     std::fs::create_dir_all(&folder)?;
     for (name, text) in example_files(Language::Python) {
-        // Other runs may be reading the file.
-        let written = folder.join(format!("{name}.{}", std::process::id()));
-        std::fs::write(&written, text)?;
-        std::fs::rename(written, folder.join(name))?;
+        let path = folder.join(name);
+        match std::fs::read(&path) {
+            Ok(old) if old == text.as_bytes() => {}
+            Ok(_) => output::note(&format!(
+                "warning: {} differs from the built-in example, and is used as it is\n\
+                 hint: delete the file to get the built-in one",
+                path.display()
+            )),
+            // Other runs may be reading the file.
+            Err(_) => files::write_atomically(&path, text.as_bytes()).map_err(io::Error::other)?,
+        }
     }
     Ok(folder.join(ADAPTER_FILE_NAME))
 }

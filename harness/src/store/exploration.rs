@@ -77,7 +77,7 @@ fn outcomes(
         // A full disk must not hide the violation.
         let write = || -> anyhow::Result<String> {
             let path = found.write(folder)?;
-            own_files::add(folder, path.strip_prefix(folder)?)?;
+            own_files::add_written(folder, path.strip_prefix(folder)?)?;
             Ok(with_arguments(&["replay".to_owned(), quoted(path.as_os_str())]))
         };
         let lost = |error| format!("# the fault plan could not be saved: {error:#}");

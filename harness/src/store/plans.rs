@@ -19,8 +19,9 @@ use commands::confirm::{self, ConfirmArgs, line};
 use platform::output;
 use replica_test::{Attempt, Found, Plan, in_parallel};
 use report::exit_code::{Exit, Tally};
-use report::files;
+use report::{files, output_path};
 use runner::failure::{ANY, Evidence, FaultEffects, Signature};
+use runner::run::records::own_files;
 use runner::run::spec::DEFAULT_SYSTEM;
 use runner::scenario::Rate;
 use runner::usage::{BadUsage, bad_usage};
@@ -70,12 +71,20 @@ impl KeptPlan {
 
     pub(crate) fn shrink(self, spec: &ShrinkSpec) -> anyhow::Result<Tally> {
         refuse("--adapter", spec.rerun.adapter.is_some())?;
+        if let Some(output) = &spec.output {
+            output_path::check("--output", output, [&*self.origin]).map_err(BadUsage)?;
+        }
         let Some(mut found) = self.plan.attempt().violation() else { return Ok(no_failure()) };
         found.shrink(Instant::now() + spec.budget);
         found.measure(threads(spec.rerun.jobs), None);
-        let path = spec.output.clone().unwrap_or(self.origin.with_extension("shrunk.toml"));
         let text = found.plan.to_toml();
-        files::write_atomically(&path, text.as_bytes()).map_err(bad_usage)?;
+        let path = match &spec.output {
+            Some(path) => files::write_atomically(path, text.as_bytes()).map(|()| path.clone()),
+            None => {
+                own_files::write_new(&self.origin.with_extension("shrunk.toml"), text.as_bytes())
+            }
+        };
+        let path = path.map_err(bad_usage)?;
         let file = line("plan", &path.display().to_string());
         output::result(&format!("{text}\n{}{file}", found.describe()));
         Ok(Tally::single_success())

@@ -65,8 +65,8 @@ use workloads::workload::Interface;
 
 pub use self::adapter_file::{
     Adapter, AdapterError, AgreementRule, ExternalNodes, FaultCommand, HuntRanges, LogRules,
-    LoggedFact, OwnFault, RECORDED_TRANSLATION, VariableHashes, explain_compose_file,
-    from_bounded_toml, name_in, read_text, run_options_in,
+    LoggedFact, OwnFault, RECORDED_TRANSLATION, VariableHashes, constant_settings_in,
+    explain_compose_file, from_bounded_toml, name_in, read_text, run_options_in, strings_in,
 };
 pub use self::background_clients::{BackgroundClients, Findings};
 pub use self::command::ClientFailure;
@@ -76,7 +76,7 @@ pub use self::registry::{
     COMPARED, MISSING_SYSTEMS, SYSTEMS, adapter_file, adapter_file_text, system,
 };
 pub use self::replica::{MemberList, ReplicaState};
-pub use self::settings::{Setting, Settings, SettingsError};
+pub use self::settings::{HIDDEN, Setting, Settings, SettingsError};
 use self::traits::register_error;
 pub use self::traits::{Client, Nodes, System};
 use crate::setup::Setup;

@@ -14,6 +14,17 @@ pub struct Setting {
     pub values: &'static [&'static str],
 }
 
+impl Setting {
+    /// Whether the setting has a single value. No run chooses such a value, and it may be a password, so results
+    /// do not name it.
+    pub fn is_constant(&self) -> bool {
+        self.values.iter().all(|value| *value == self.values[0])
+    }
+}
+
+/// Stands for a folder or for the value of a constant setting in exported results.
+pub const HIDDEN: &str = "...";
+
 /// Invalid settings.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SettingsError {
@@ -61,6 +72,9 @@ impl Settings {
                 };
                 SettingsError::Name { name: name.to_owned(), known }
             })?;
+            if value == HIDDEN && setting.is_constant() {
+                continue;
+            }
             let value = setting.values.iter().find(|&&it| it == value).ok_or_else(|| {
                 let (value, known) = (value.to_owned(), setting.values.join(", "));
                 SettingsError::Value { name: setting.name, value, known }
@@ -68,6 +82,15 @@ impl Settings {
             settings.insert(setting.name, value);
         }
         Ok(Settings(settings))
+    }
+
+    /// The list `text`, such as `sync=off,password=x`, without the settings that are constant among `declared`.
+    pub fn without_constant(text: &str, declared: &[Setting]) -> String {
+        let is_constant = |part: &str| {
+            let name = part.trim().split('=').next();
+            declared.iter().any(|it| Some(it.name) == name && it.is_constant())
+        };
+        Vec::from_iter(text.split(',').filter(|part| !is_constant(part))).join(",")
     }
 
     /// All names with their values.

@@ -9,12 +9,14 @@
 //! | `file.rs` | reads and edits `accepted-findings.toml` |
 //! | `entry_signatures.rs` | chooses the signatures that a new entry lists |
 //! | `leave_out.rs` | what searches avoid because of an entry |
+//! | `privacy.rs` | keeps the machine's folders and the values of constant settings out of entries |
 //! | `known.rs` | published bugs, to which a finding links although it is not accepted |
 
 mod entry_signatures;
 mod file;
 pub mod known;
 mod leave_out;
+mod privacy;
 mod report;
 mod stored;
 #[cfg(test)]
@@ -83,6 +85,10 @@ pub struct Entry {
     /// Whether the entry comes from a `[[documented]]` table of an adapter file.
     #[serde(skip)]
     pub(crate) is_documented: bool,
+    /// The names of the settings that the file lists for this entry, but that have a single value. Every run has
+    /// that value, and none records it.
+    #[serde(skip)]
+    pub(crate) constant_settings: BTreeSet<String>,
 }
 
 /// The title and the link by which reports refer to an [`Entry`].
@@ -391,6 +397,10 @@ impl Accepted {
     /// Adds the `[[documented]]` entries of the adapter file `description`.
     pub fn and_documented(mut self, adapter_file: &Adapter) -> Result<Accepted, BadUsage> {
         self.entries.extend(documented(adapter_file)?);
+        let constant = adapter_file.settings().iter().filter(|setting| setting.is_constant());
+        let constant = constant.map(|it| format!("{}={}", it.name, it.values[0])).collect();
+        let own = self.entries.iter_mut().filter(|entry| entry.system == adapter_file.name());
+        own.for_each(|entry| entry.drop_constant_settings(&constant));
         Ok(self)
     }
 }

@@ -1,16 +1,22 @@
 //! The accepted findings as `hunt.json` and `record.json` store them. A stored campaign is evaluated
 //! again whenever it is read, and must then get the same result without the user's file.
 
+use std::collections::BTreeSet;
+
+use runner::run::records::machine_paths::MachinePaths;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{Accepted, Entry, Label};
+use crate::executor::redaction::Redactor;
 
-/// An [`Entry`] with the two properties that the user's file does not spell out.
+/// An [`Entry`] with the properties that the user's file does not spell out.
 #[derive(Serialize, Deserialize)]
 struct StoredEntry {
     entry: Entry,
     is_documented: bool,
     is_of_earlier_release: bool,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    constant_settings: BTreeSet<String>,
 }
 
 impl Serialize for Accepted {
@@ -20,6 +26,7 @@ impl Serialize for Accepted {
             entry: Entry { scenario: None, ..entry.clone() },
             is_documented: entry.is_documented,
             is_of_earlier_release: entry.released.is_some(),
+            constant_settings: entry.constant_settings.clone(),
         }))
     }
 }
@@ -30,6 +37,7 @@ impl<'de> Deserialize<'de> for Accepted {
             Vec::<StoredEntry>::deserialize(deserializer)?.into_iter().map(|stored| Entry {
                 is_documented: stored.is_documented,
                 released: stored.is_of_earlier_release.then(Default::default),
+                constant_settings: stored.constant_settings,
                 ..stored.entry
             });
         Ok(Accepted { entries: entries.collect() })
@@ -58,9 +66,20 @@ impl Accepted {
 
     /// Replaces the user's entries with those of `file`, so that a deleted entry accepts nothing any more.
     pub(crate) fn replace_with(&mut self, file: &Accepted) {
+        let mut entries = file.entries.clone();
+        // The shards may be exports, in which a crash no longer has the folder that its entry names.
+        let redactor = Redactor::new(&MachinePaths::of_command()).unwrap_or_default();
+        for entry in &mut entries {
+            entry.match_any_folder(&redactor);
+            // Only the shards have read the adapter file.
+            if let Some(stored) = self.entries.iter().find(|it| it.label() == entry.label()) {
+                entry.constant_settings.clone_from(&stored.constant_settings);
+                entry.drop_constant_settings(&BTreeSet::new());
+            }
+        }
         let is_listed = |entry: &Entry| file.entries.iter().any(|it| it.label() == entry.label());
         self.entries.retain(|it| it.is_documented || it.failures.is_empty() && is_listed(it));
-        self.entries.extend(file.entries.iter().cloned());
+        self.entries.extend(entries);
     }
 
     pub(crate) fn has_placeholder(&self, label: &Label) -> bool {

@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 use maud::html;
 use platform::output;
 use quick_junit::Report;
-use report::{disk_losses, files, recorded_run, words};
+use report::{disk_losses, recorded_run, words};
 use runner::run::command_line::{quoted, with_arguments};
-use runner::run::records::own_files::claim;
+use runner::run::records::own_files;
 use tracer::triggers::Trigger;
 
 use super::{Crashed, Search, slot};
@@ -142,17 +142,11 @@ impl<'a> Moments<'a> {
             "crash points",
             html! { p { (totals) } },
         );
-        files::write_atomically(
-            &claim(folder.join(INDEX))?,
-            page(&title, top, "Breakwater").as_bytes(),
-        )?;
+        own_files::write(&folder.join(INDEX), page(&title, top, "Breakwater").as_bytes())?;
 
         let mut report = Report::new("crash-points");
         report.add_test_suite(evaluation.search_tests(self.search.fault, campaign.seconds));
-        files::write_atomically(
-            &claim(folder.join(JUNIT))?,
-            ::report::junit::serialize(report)?.as_bytes(),
-        )?;
+        own_files::write(&folder.join(JUNIT), ::report::junit::serialize(report)?.as_bytes())?;
 
         let summary = format!(
             "tried     {tried}\nvalid     {valid}\nundecided {undecided}\n{}index       {}\n{}",

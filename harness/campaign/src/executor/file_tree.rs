@@ -79,20 +79,18 @@ pub fn remove_folder(folder: &Path) -> anyhow::Result<()> {
     }
 }
 
-/// Copies `file`, which lies below the folder `from`, to the same relative path below `to`.
-pub fn copy_file(file: &Path, from: &Path, to: &Path) -> anyhow::Result<()> {
-    let copy = to.join(file.strip_prefix(from)?);
-    create_folder(copy.parent().unwrap_or(to))?;
-    fs::copy(file, &copy)
+/// Copies `file` to the path `copy`, whose folder is created.
+pub fn copy_file(file: &Path, copy: &Path) -> anyhow::Result<()> {
+    copy.parent().map_or(Ok(()), create_folder)?;
+    fs::copy(file, copy)
         .with_context(|| format!("cannot copy {} to {}", file.display(), copy.display()))?;
     Ok(())
 }
 
 /// Like [`copy_file`], but makes a hard link where that is possible.
-pub(crate) fn link_or_copy(file: &Path, from: &Path, to: &Path) -> anyhow::Result<()> {
-    let copy = to.join(file.strip_prefix(from)?);
-    create_folder(copy.parent().unwrap_or(to))?;
-    fs::hard_link(file, copy).or_else(|_| copy_file(file, from, to))
+pub(crate) fn link_or_copy(file: &Path, copy: &Path) -> anyhow::Result<()> {
+    copy.parent().map_or(Ok(()), create_folder)?;
+    fs::hard_link(file, copy).or_else(|_| copy_file(file, copy))
 }
 
 /// Removes a file, if it exists.

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use platform::output;
 use report::files;
+use runner::run::records::machine_paths::MachinePaths;
 use runner::run::records::own_files;
 use runner::run::records::run_folder::CREATED;
 use runner::usage::BadUsage;
@@ -141,6 +142,9 @@ impl CampaignFolders {
             }
             files::write_json(&campaign.path.join(CREATED), &Created { time })?;
             own_files::adopt_campaign(&campaign.path)?;
+            let mut paths = MachinePaths::of_command();
+            paths.add(self.root.parent().unwrap_or(&self.root));
+            paths.record(&campaign.path)?;
             return Ok(campaign);
         }
         anyhow::bail!(

@@ -16,7 +16,7 @@
 //! | `rate_probe`, `seeds` | choose the rate and the seed of a run |
 //! | `run_evidence`, `run_record`, `key_metrics` | summarise a finished run |
 //! | `folder`, `file_tree` | create and lock the folders of campaigns |
-//! | `exported` | list the files that may leave the machine |
+//! | `exported`, `redaction` | copy the files that may leave the machine, without its folders |
 //! | `disk_space`, `node_data` | keep a campaign from filling the disk |
 //! | `shards`, `maps` | split a campaign across machines, and merge the parts |
 
@@ -36,6 +36,7 @@ mod overruns;
 pub mod pool;
 mod progress;
 mod rate_probe;
+pub mod redaction;
 mod run_evidence;
 pub mod run_record;
 mod running;

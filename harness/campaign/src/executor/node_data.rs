@@ -6,6 +6,7 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use nix::fcntl::{FallocateFlags, fallocate};
+use runner::run::records::own_files::{self, OwnFile};
 
 use super::file_tree::{entries, files_below};
 
@@ -29,11 +30,14 @@ pub(super) fn is_data_folder(folder: &Path) -> bool {
     folder.ancestors().nth(2).is_some_and(is_nodes_of_run)
 }
 
-/// Deletes the node data of a run. The logs of the nodes stay.
+/// Deletes the node data of a run, unless the user has changed it. The logs of the nodes stay.
 pub(crate) fn remove(run: &Path) {
-    for folder in folders(run) {
+    let own =
+        |it: &PathBuf| OwnFile { owner: run.to_owned(), name: it.trim_prefix(run).to_owned() };
+    let data = Vec::from_iter(folders(run).iter().map(own));
+    for folder in own_files::split_changed(&data).0 {
         // If the data cannot be deleted, the user finds it in the folder.
-        let _ = std::fs::remove_dir_all(folder);
+        let _ = std::fs::remove_dir_all(folder.path());
     }
 }
 

@@ -426,6 +426,8 @@ impl<'a, T> Pool<'a, T> {
             let _ = stdout.rewind().and_then(|()| io::copy(&mut stdout, &mut io::stdout()));
         }
         let left = ChildRun::from_output_folder(out);
+        // A file without a checksum counts as unchanged.
+        left.out.iter().chain(&left.folder).for_each(|it| drop(own_files::record_contents(it)));
         Some((tag, ChildRun { exit: exit(status), interrupted, began_at, took, cpu, ..left }))
     }
 }

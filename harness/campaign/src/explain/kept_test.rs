@@ -22,6 +22,7 @@ use runner::usage::BadUsage;
 
 use crate::acceptance::EntrySignatures;
 use crate::acceptance::{Accepted, AcceptedFile};
+use crate::executor::redaction::Redactor;
 use crate::grouping;
 use crate::stored::symptoms;
 
@@ -224,13 +225,11 @@ pub fn make_relative(scenario: &mut Scenario, project: &Path) {
     }
 }
 
-/// Reduces the absolute paths in `scenario` to their file names, so that a published report does
-/// not reveal the user's folders.
-pub(crate) fn hide_folders(scenario: &mut Scenario) {
+/// Replaces the folders in the paths of `scenario` that `redactor` knows.
+pub(crate) fn hide_folders(scenario: &mut Scenario, redactor: &Redactor) {
     for name in PATHS {
-        let path = scenario.options.get(name).map(PathBuf::from).filter(|path| path.is_absolute());
-        if let Some(last) = path.as_deref().and_then(Path::file_name) {
-            scenario.options.set(name, last.to_string_lossy().into_owned());
+        if let Some(path) = scenario.options.get(name) {
+            scenario.options.set(name, redactor.text(&path));
         }
     }
 }

@@ -112,7 +112,9 @@ impl RerunOptions {
 
 /// The accepted findings that `shrink` and `why` ignore for the run in this folder.
 pub fn accepted_findings_for(run: &Path) -> Result<Accepted, runner::usage::BadUsage> {
-    AcceptedFile::default().or_beside(kept_test::adapter_file_of(run).as_deref()).read()
+    let adapter_file = kept_test::adapter_file_of(run);
+    let accepted = AcceptedFile::default().or_beside(adapter_file.as_deref()).read()?;
+    Ok(accepted.for_adapter_file(adapter_file.as_deref()))
 }
 
 /// Reads the options of the run in this folder from its scenario file, with the current paths of its files.

@@ -3,7 +3,6 @@
 use std::path::Path;
 
 use percent_encoding::percent_decode_str;
-use report::files;
 use runner::run::records::own_files;
 
 use super::page::encode_path;
@@ -56,7 +55,8 @@ pub(crate) fn write_index(folder: &Path, page: &str) -> anyhow::Result<()> {
         let is_gone = target.starts_with("../") && !folder.join(target).exists();
         if is_gone { Link::Remove } else { Link::Keep }
     });
-    Ok(files::write_atomically(&own_files::claim(folder.join(INDEX))?, page.as_bytes())?)
+    own_files::write(&folder.join(INDEX), page.as_bytes())?;
+    Ok(())
 }
 
 #[cfg(test)]

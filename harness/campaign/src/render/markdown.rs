@@ -6,11 +6,12 @@ use std::io::Write;
 use std::path::Path;
 
 use platform::output;
-use report::{files, words};
-use runner::run::records::own_files::claim;
+use report::words;
+use runner::run::records::own_files;
 
 use super::inline::{Part, parts};
 use crate::executor::folder::SUMMARY;
+use crate::executor::redaction::Redactor;
 
 /// The environment variable that names the file which GitHub Actions shows on the page of a job.
 const JOB_SUMMARY_VARIABLE: &str = "GITHUB_STEP_SUMMARY";
@@ -76,9 +77,10 @@ impl JobSummary {
     }
 
     /// Writes the document to `summary.md` in `folder`. Under GitHub Actions, also appends it to
-    /// the page of the job.
+    /// the page of the job. Neither names a folder of this machine.
     pub(crate) fn publish(&self, folder: &Path) -> anyhow::Result<()> {
-        let bytes = self.text().as_bytes();
+        let text = Redactor::of_results(folder)?.text(self.text());
+        let bytes = text.as_bytes();
         if let Some(path) = std::env::var_os(JOB_SUMMARY_VARIABLE).filter(|path| !path.is_empty()) {
             let page = File::options().append(true).create(true).open(&path);
             // The exit code must stay that of the verdict.
@@ -89,7 +91,8 @@ impl JobSummary {
                 ));
             }
         }
-        Ok(files::write_atomically(&claim(folder.join(SUMMARY))?, bytes)?)
+        own_files::write(&folder.join(SUMMARY), bytes)?;
+        Ok(())
     }
 }
 

@@ -70,6 +70,7 @@ pub fn prune(nights: &CampaignFolders, retention: &Retention) -> anyhow::Result<
     // A page may link to a finding of a search that is now gone.
     for night in kept.iter().filter(|_| pruned.nights > 0) {
         if let Ok(_lock) = FolderLock::take(&night.path)
+            && own_files::check_unchanged(&night.path.join(INDEX)).is_ok()
             && let Ok(page) = std::fs::read_to_string(night.path.join(INDEX))
         {
             write_index(&night.path, &page)?;

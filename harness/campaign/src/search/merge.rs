@@ -12,7 +12,6 @@ use super::state::State;
 use super::{page, summary};
 use crate::acceptance::Accepted;
 use crate::acceptance::EntryReport;
-use crate::executor::file_tree::copy_file;
 use crate::executor::folder::CampaignFolders;
 use crate::executor::shards::{Merged, MergedCampaign, Part};
 use crate::render::finding_page::FindingPages;
@@ -45,8 +44,10 @@ pub fn merge(
             .map(|it| EntryReport::new(it, it.mismatch_reason(&state.system, &fixed)));
         state.campaign.journal.entry_reports.extend(reports);
         for plan in fault_plan_files(&part.folder) {
-            own_files::add(night, plan.strip_prefix(&part.folder)?)?;
-            copy_file(&plan, &part.folder, night)?;
+            own_files::write(
+                &night.join(plan.strip_prefix(&part.folder)?),
+                &std::fs::read(&plan)?,
+            )?;
         }
         match &mut whole {
             None => whole = Some(state),

@@ -9,9 +9,9 @@ use parking_lot::Mutex;
 use platform::output;
 use report::assertions::Assertions;
 use report::exit_code::Exit;
+use report::node_log;
 use report::recorded_run::RecordedRun;
 use report::trace::{Row, Trace};
-use report::{files, node_log};
 use runner::failure::{SPIN, START};
 use runner::run::records::own_files;
 use runner::run::simulation::repetition;
@@ -156,8 +156,8 @@ impl RunSource for Hunt<'_> {
         self.shard.iter().try_for_each(|shard| shard.save(false))?;
         let ordinary = &self.state.corpus.function_coverage.ordinary;
         if !ordinary.is_empty() {
-            let path = own_files::claim(self.folder.join(SKIPPED))?;
-            files::write_json(self.search.skipped.insert(path), ordinary)?;
+            self.search.skipped =
+                Some(own_files::write_json(&self.folder.join(SKIPPED), ordinary)?);
         }
         // The machine of a shard may vanish at any time, so a shard saves as often as it can afford.
         let interval = if self.shard.is_some() { Duration::ZERO } else { SAVE_INTERVAL };

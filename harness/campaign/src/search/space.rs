@@ -452,5 +452,8 @@ fn settings(adapter_file: &Adapter, fixed: &str) -> Result<Vec<Vec<String>>, Bad
     for (name, _) in fixed.split(',').filter_map(|part| part.trim().split_once('=')) {
         choices.insert(name, vec![format!("{name}={}", chosen.get(name))]);
     }
+    choices.retain(|name, _| {
+        !adapter_file.settings().iter().any(|it| it.name == *name && it.is_constant())
+    });
     Ok(choices.into_values().collect())
 }

@@ -8,10 +8,13 @@ use platform::output;
 use runner::run::command_line;
 use runner::run::prepare::fit::note_omitted_faults;
 use runner::run::prepare::subject::Subject;
+use runner::run::records::machine_paths::MachinePaths;
+use runner::run::records::own_files;
 use runner::run::records::run_folder::link_latest;
 use runner::run::spec::random_seed;
 use runner::run::{RunSpec, World};
 use runner::usage::{BadUsage, check_bug};
+use systems::Settings;
 use systems::seed::stream_seed;
 
 use super::archive::{StoredSearch, load_searches};
@@ -125,6 +128,7 @@ pub fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
     state.campaign.request.expected = expected;
     let folder = existing.map_or_else(|| home.create().map(|night| night.path), Ok)?;
     let _lock = lock.map_or_else(|| FolderLock::take(&folder), Ok)?;
+    MachinePaths::of_campaign(subject.adapter.as_deref()).record(&folder)?;
     // From here on a search can be continued, whenever it is killed.
     if state.campaign.journal.runs.is_empty() {
         state.write_unfinished(&folder)?;
@@ -305,7 +309,10 @@ fn begin(spec: &HuntSpec, results: &CampaignFolders) -> Result<(Subject, State),
     let seed = spec.seed.unwrap_or_else(random_seed);
     let mut state = State::new(subject.name().to_owned(), spec.bug.clone(), seed);
     state.adapter = subject.adapter.as_deref().map(canonical);
-    state.settings = spec.settings.clone().unwrap_or_default();
+    let (given, declared) =
+        (spec.settings.as_deref().unwrap_or_default(), subject.adapter_file.settings());
+    Settings::parse(given, declared).map_err(|error| BadUsage(format!("--settings: {error}")))?;
+    state.settings = Settings::without_constant(given, declared);
     if spec.from_latest
         && let Some(StoredSearch { night, state: latest }) =
             load_searches(results.with_dated_names()).find(|earlier| {
@@ -314,7 +321,9 @@ fn begin(spec: &HuntSpec, results: &CampaignFolders) -> Result<(Subject, State),
     {
         let name = night.name().to_owned();
         output::note(&format!("starting from the search {name}"));
+        let adapter = state.adapter;
         state = latest.into_next_search(name, spec.bug.clone());
+        state.adapter = adapter;
     }
     state.scope = spec.scope.or(&Scope::default());
     Ok((subject, state))
@@ -324,6 +333,7 @@ fn begin(spec: &HuntSpec, results: &CampaignFolders) -> Result<(Subject, State),
 /// adapter file.
 fn continued(folder: &Path, spec: &HuntSpec) -> Result<(Subject, State), BadUsage> {
     let mut state = State::read(folder)?;
+    own_files::check_unchanged(&folder.join(super::state::FILE))?;
     let scope = spec.scope.or(&state.scope);
     if spec.budget.is_zero() && scope != state.scope {
         return Err(BadUsage(
@@ -340,7 +350,7 @@ fn continued(folder: &Path, spec: &HuntSpec) -> Result<(Subject, State), BadUsag
         None => Subject::resolve(&state.system, None, out)?,
     };
     let adapter = subject.adapter.as_deref().map(canonical);
-    let has_moved = state.adapter.as_ref().is_some_and(|path| !path.exists());
+    let has_moved = state.adapter.as_ref().is_some_and(|path| path.is_relative() || !path.exists());
     if subject.name() != state.system || adapter != state.adapter && !has_moved {
         let source = |path: &Option<PathBuf>| {
             path.as_ref().map_or("built in".to_owned(), |path| path.display().to_string())

@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 
 use nemesis::fault::fault_kind;
 use report::exit_code::Exit;
-use report::{files, words};
-use runner::run::records::own_files::claim;
+use report::words;
+use runner::run::records::own_files;
 use runner::usage::BadUsage;
 use serde::{Deserialize, Serialize};
 
@@ -31,7 +31,7 @@ pub struct State {
     format: u32,
     /// The name of the system.
     pub(super) system: String,
-    /// The adapter file of a user's system, as an absolute path.
+    /// The adapter file of a user's system, as an absolute path except in an export.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) adapter: Option<PathBuf>,
     /// The settings that all runs have, as on the command line.
@@ -115,8 +115,16 @@ impl State {
 
     /// Whether both searches have the same system with the same fixed settings.
     pub(super) fn has_system_of(&self, other: &State) -> bool {
+        // An export has only the end of the path, such as `./tests/adapter.toml`.
+        let ends_like =
+            |whole: &State, end: &State| {
+                let end = end.adapter.as_deref().filter(|path| path.is_relative());
+                whole.adapter.as_deref().zip(end).is_some_and(|(whole, end)| {
+                    whole.ends_with(PathBuf::from_iter(end.iter().skip(1)))
+                })
+            };
         self.system == other.system
-            && self.adapter == other.adapter
+            && (self.adapter == other.adapter || ends_like(self, other) || ends_like(other, self))
             && self.settings == other.settings
     }
 
@@ -215,11 +223,10 @@ impl State {
     pub(super) fn write(&self, folder: &Path, evaluation: &Evaluation) -> anyhow::Result<()> {
         let findings = &self.findings_as_json(evaluation);
         let (seconds, counts) = (self.campaign.seconds, &evaluation.counts);
-        files::write_json(
-            &claim(folder.join(FILE))?,
-            &HuntJson { state: self, seconds, counts, findings },
-        )?;
-        Ok(files::write_json(&claim(folder.join(FINDINGS))?, findings)?)
+        let state = HuntJson { state: self, seconds, counts, findings };
+        own_files::write_state(&folder.join(FILE), &state)?;
+        own_files::write_json(&folder.join(FINDINGS), findings)?;
+        Ok(())
     }
 
     /// The time of the last run that showed something new, in seconds.
@@ -289,7 +296,7 @@ mod tests {
             stored.as_object_mut().unwrap().remove("campaign");
             (stored["runs"], stored["failed"], stored["unknown"]) =
                 (runs.into(), failed.into(), unknown.into());
-            files::write_json(&folder.path().join(FILE), &stored).unwrap();
+            report::files::write_json(&folder.path().join(FILE), &stored).unwrap();
             State::read(folder.path()).unwrap().evaluate().tally().exit_code()
         };
         assert_eq!(

@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use quick_junit::Report;
-use report::{files, words};
-use runner::run::records::own_files::claim;
+use report::words;
+use runner::run::records::own_files;
 
 use super::state::{State, verdict_words};
 use super::{page, untried};
@@ -18,10 +18,7 @@ pub(super) fn save(state: &State, folder: &Path, has_ended: bool) -> anyhow::Res
     state.write(folder, &evaluation)?;
     let coverage = &state.corpus.function_coverage;
     if has_ended && coverage.totals_text().is_some() {
-        files::write_atomically(
-            &claim(folder.join(page::FUNCTIONS))?,
-            coverage.listing().as_bytes(),
-        )?;
+        own_files::write(&folder.join(page::FUNCTIONS), coverage.listing().as_bytes())?;
     }
     let page = page::render(state, &evaluation, has_ended);
     write_index(folder, &page)?;
@@ -34,10 +31,7 @@ pub(super) fn publish(state: &State, folder: &Path) -> anyhow::Result<(Evaluatio
     let mut tests = Report::new("hunt");
     tests.add_test_suite(evaluation.search_tests(&state.system, state.campaign.seconds));
     tests.add_test_suites(state.merged.iter().map(|_| evaluation.shard_tests()));
-    files::write_atomically(
-        &claim(folder.join(JUNIT))?,
-        report::junit::serialize(tests)?.as_bytes(),
-    )?;
+    own_files::write(&folder.join(JUNIT), report::junit::serialize(tests)?.as_bytes())?;
     if evaluation.counts.runs > 0 && evaluation.failing_findings().next().is_none() {
         let untried = untried::describe_untested_parts(state, &evaluation, &state.gaps());
         evaluation.notes.push(Note::new("not tried", "Not tried", untried));

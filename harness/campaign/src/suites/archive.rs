@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use report::exit_code::Exit;
 use runner::run::records::own_files::{self, OwnFile};
 
-use super::files::records;
+use super::files::{RECORD, records};
 use super::record::{Record, SuiteRunRecord};
 use super::trends::{self, Named};
 use super::{index, junit, sample_report};
@@ -46,6 +46,10 @@ pub fn prune(nights: &CampaignFolders, retention: &Retention) -> anyhow::Result<
 /// Removes the valid runs of a suite run, and returns their number. Removes none while a process works in its folder.
 fn remove_valid_runs(night: &CampaignFolder, record: &mut Record) -> anyhow::Result<u64> {
     let Ok(_lock) = FolderLock::take(&night.path) else { return Ok(0) };
+    // The record would have to lose its links to the runs.
+    if own_files::check_unchanged(&night.path.join(RECORD)).is_err() {
+        return Ok(0);
+    }
     let valid = record.runs.iter_mut().filter(|run| run.exit() == Exit::Valid);
     let valid = Vec::from_iter(valid.filter_map(|run| run.folder.take()));
     let slots: Vec<PathBuf> = valid.iter().filter_map(|run| slot_of(run)).collect();

@@ -4,8 +4,9 @@ use std::path::Path;
 
 use platform::output;
 use report::exit_code::Exit;
+use report::file_record::Checksum;
 use report::files;
-use runner::run::records::own_files::{claim, move_aside};
+use runner::run::records::own_files;
 
 use super::record::{FORMAT, Record, SuiteRunRecord};
 use super::regressions::{Changes, RegressionArgs};
@@ -30,7 +31,7 @@ impl Record {
 
     /// Writes the record atomically.
     pub(super) fn save(&self, night: &CampaignFolder) -> anyhow::Result<()> {
-        Ok(files::write_json(&claim(night.path.join(RECORD))?, self)?)
+        own_files::write_state(&night.path.join(RECORD), self)
     }
 
     /// Adds a run that has ended, and the metrics in its files.
@@ -104,20 +105,29 @@ impl Record {
             [(night.name(), self)].into_iter().chain(earlier),
         );
         write_page(&nights.path().join(INDEX), &page)?;
-        Ok(files::write_atomically(
-            &claim(night.path.join(JUNIT))?,
-            junit::render(self)?.as_bytes(),
-        )?)
+        own_files::write(&night.path.join(JUNIT), junit::render(self)?.as_bytes())?;
+        Ok(())
     }
 }
 
-/// Writes a page about all executions of a suite. Their parent folder has no record of files, but each page
-/// of Breakwater says in its footer who wrote it.
+/// Writes a page about all executions of a suite, unless the user has changed it. The parent folder of the
+/// executions has no record of files, so each such page ends with its own checksum.
 fn write_page(path: &Path, page: &str) -> anyhow::Result<()> {
-    if !std::fs::read_to_string(path).is_ok_and(|old| old.contains("<footer>Breakwater")) {
-        move_aside(path)?;
+    const MARK: &str = "<!-- checksum ";
+    let with_checksum = |page: &str| format!("{page}{MARK}{} -->\n", Checksum::of(page.as_bytes()));
+    let is_own = |old: String| match old.rsplit_once(MARK) {
+        Some((page, _)) => with_checksum(page) == old,
+        // Version 0.4.0 wrote no checksum.
+        None => old.contains("<footer>Breakwater") && old.trim_end().ends_with("</html>"),
+    };
+    if path.symlink_metadata().is_err() || std::fs::read_to_string(path).is_ok_and(is_own) {
+        return Ok(files::write_atomically(path, with_checksum(page).as_bytes())?);
     }
-    Ok(files::write_atomically(path, page.as_bytes())?)
+    output::note(&format!(
+        "warning: {} has your changes, so it is not updated\nhint: `serve` shows the current page",
+        path.display()
+    ));
+    Ok(())
 }
 
 /// The records of these suite runs with the names of their folders, newest first. Unreadable records, and those of

@@ -9,6 +9,8 @@ use platform::output;
 use report::exit_code::Tally;
 use report::words;
 use runner::run::prepare::subject::Subject;
+use runner::run::records::machine_paths::MachinePaths;
+use runner::run::records::own_files;
 use runner::run::spec::random_seed;
 use runner::usage::{BadUsage, check_bug, duration};
 use systems::seed::stream_seed;
@@ -208,6 +210,8 @@ impl Selection {
             grace: None,
             reruns: suite.reruns,
         };
+        MachinePaths::of_campaign(systems.all().flat_map(|it| it.adapter.as_deref()))
+            .record(&night.path)?;
         announce(&suite, &record, limits.jobs);
         let order = order::order(&record.cases, history.iter().map(|night| &night.record));
         let cases = Vec::from_iter(order.into_iter().map(|position| suite.cases[position].clone()));
@@ -356,6 +360,7 @@ fn open(
         let lock = FolderLock::take(&night.path).map_err(|BadUsage(reason)| {
             BadUsage(format!("{reason}\nhint: --fresh starts another suite beside it"))
         })?;
+        own_files::check_unchanged(&night.path.join(super::files::RECORD))?;
         output::note(&format!("continuing {name}; --fresh starts a new one"));
         // It may have changed before the lock was taken.
         return Ok(Open { record: Record::read(&night.path)?, night, earlier, _lock: lock });

@@ -19,15 +19,21 @@ const PLANNED_MAX: Duration = Duration::from_secs(600);
 
 /// The name of the folder for the run of the case `id` with this seed.
 fn slot(id: &str, seed: u64) -> String {
-    let mut name = id.replace(|sign: char| !sign.is_ascii_alphanumeric() && sign != '-', "_");
-    if name.len() > NAME_MAX {
-        name = format!("{}-{:x}", &name[..NAME_MAX / 2], stream_seed(0, id));
+    // An export keeps the names of folders, so a name must not spell out an absolute path.
+    let public = id.split_once("=/").map_or(id, |(before_path, _)| before_path);
+    let mut name = public.replace(|sign: char| !sign.is_ascii_alphanumeric() && sign != '-', "_");
+    if name.len() > NAME_MAX || public != id {
+        name.truncate(NAME_MAX / 2);
+        name = format!("{name}-{:x}", stream_seed(0, id));
     }
     format!("{name}-{seed}")
 }
 
 fn job(case: &Case, seed: u64) -> Job {
-    let mut job = Job::new(&case.record.id, case.spec.clone(), seed, slot(&case.record.id, seed));
+    let adapter_file = case.spec.adapter.as_deref().filter(|_| case.spec.settings.is_some());
+    let constant = adapter_file.into_iter().flat_map(systems::constant_settings_in);
+    let id = constant.fold(case.record.id.clone(), |id, setting| id.replace(&setting, ""));
+    let mut job = Job::new(&case.record.id, case.spec.clone(), seed, slot(&id, seed));
     // Other runs would lower its throughput, and it would starve them.
     job.is_alone = !case.spec.is_simulated() && case.spec.rate == 0.0;
     job

@@ -1,8 +1,7 @@
 //! The report of one valid run, which a suite run keeps as a sample after its valid runs are deleted.
 
 use report::exit_code::Exit;
-use report::files;
-use runner::run::records::own_files::claim;
+use runner::run::records::own_files;
 
 use super::record::Record;
 use crate::executor::folder::CampaignFolder;
@@ -20,8 +19,7 @@ pub(super) fn copy_sample_report(
     let Some(run) = valid.max_by_key(|run| run.faults_installed) else { return Ok(None) };
     let folder = night.path.join(run.folder.as_deref().unwrap_or_default());
     let Ok(page) = std::fs::read_to_string(folder.join("report.html")) else { return Ok(None) };
-    let path = claim(night.path.join(FILE))?;
     // The copy has no history or logs beside it.
-    files::write_atomically(&path, rewrite_links(&page, |_| Link::Remove).as_bytes())?;
+    own_files::write(&night.path.join(FILE), rewrite_links(&page, |_| Link::Remove).as_bytes())?;
     Ok(Some(format!("{}, seed {}", run.case, run.seed)))
 }

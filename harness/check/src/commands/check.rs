@@ -9,7 +9,7 @@ use record::output;
 use report::exit_code::{Exit, Tally};
 use report::html::{CheckPage, RecordedFaults, render_check};
 use report::terminal::Colour;
-use report::{shown, stdout};
+use report::{output_path, shown, stdout};
 use serde::Serialize;
 use workloads::checker::{AnomalyFilter, Check, CheckOptions, Method, Verdict};
 use workloads::evidence::Evidence;
@@ -63,10 +63,23 @@ fn check_files(args: &CheckArgs, version: &str) -> anyhow::Result<Tally> {
             hint: check one file at a time"
             ));
         }
+        if let Some(output) = given {
+            let inputs =
+                args.files.iter().map(AsRef::as_ref).chain(args.model.as_deref().map(Path::new));
+            output_path::check(option, output, inputs).map_err(anyhow::Error::msg)?;
+        }
     }
     let mut jobs = Vec::new();
     for file in &args.files {
         jobs.extend(jobs_of(args, file)?.into_iter().map(|job| (file.as_path(), job)));
+    }
+    // The folder of another tool may have its history in several files.
+    let mut outputs = args.evidence.iter().chain(&args.html);
+    if let Some(output) = outputs.find(|it| jobs.iter().any(|(_, job)| job.source.reads(it))) {
+        return Err(anyhow!(
+            "{} is also an input file\nhint: write to another file",
+            output.display()
+        ));
     }
     refuse_unknown_kinds(args, jobs.iter().map(|(_, job)| &job.checker))?;
     if jobs.is_empty() {

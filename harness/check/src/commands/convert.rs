@@ -29,6 +29,10 @@ fn convert_and_tell(args: &ConvertArgs) -> anyhow::Result<Tally> {
     if args.output.as_ref().is_some_and(|path| source.reads(path)) {
         return Err(anyhow!("{to} is also the input file\nhint: write to another file"));
     }
+    if let Some(output) = &args.output {
+        report::output_path::check("--output", output, [&*args.file])
+            .map_err(anyhow::Error::msg)?;
+    }
     let mut events = source.events()?;
     let first = first_events(&mut events).with_context(|| source.name())?;
     let is_empty = first.is_empty();

@@ -1,12 +1,12 @@
 //! The subcommand `site`.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use campaign::executor::exported::{self, ExportOptions, FileKind};
+use campaign::executor::exported::{self, Export, ExportOptions, FileKind};
 use campaign::executor::file_tree::{create_folder, no_results, remove_folder};
 use campaign::executor::folder::{FolderLock, INDEX, RUNS};
 use clap::Args;
@@ -63,9 +63,17 @@ fn export(args: &SiteArgs, site: &Site, out: &Path) -> anyhow::Result<String> {
     let results = &std::path::absolute(&args.results)?;
     let mut runs = runs_by_priority(site);
     runs.retain(|run| !is_only_recorded(results, run));
-    let mut draft = Draft { site, results, out, stored: BTreeMap::new() };
     let campaigns = || site.groups.iter().flat_map(|group| &group.campaigns);
-    draft.add(campaigns().flat_map(|campaign| &campaign.pages))?;
+    let of_campaigns = site.groups.iter().flat_map(|group| {
+        group.campaigns.iter().map(|campaign| Path::new(&group.name).join(&campaign.name))
+    });
+    let folders = of_campaigns.chain(runs.iter().cloned()).map(|folder| results.join(folder));
+    let options = ExportOptions::default();
+    let export = Export::new([results, out], &options, folders)?;
+    let mut draft =
+        Draft { site, export, out, stored: BTreeSet::new(), originals: BTreeMap::new() };
+    campaigns().try_for_each(|campaign| draft.add(&campaign.pages))?;
+    draft.originals = draft.pages().collect::<anyhow::Result<_>>()?;
 
     // The site without any run shows how much space is left for runs.
     draft.write_pages(&[], runs.len())?;
@@ -105,22 +113,31 @@ fn export(args: &SiteArgs, site: &Site, out: &Path) -> anyhow::Result<String> {
 /// A site that is being written into the folder `out`.
 struct Draft<'a> {
     site: &'a Site,
-    results: &'a Path,
+    export: Export<'a>,
     out: &'a Path,
-    /// The files that were copied from the results: their paths in the site, and their sources.
-    stored: BTreeMap<String, PathBuf>,
+    /// The paths in the site of the files that were copied from the results.
+    stored: BTreeSet<String>,
+    /// The copied pages of campaigns with all their links, because these pages are written twice.
+    originals: BTreeMap<String, String>,
 }
 
 impl Draft<'_> {
-    fn add<'a>(&mut self, files: impl IntoIterator<Item = &'a OwnFile>) -> anyhow::Result<()> {
-        for file in files {
-            exported::copy(file, self.results, self.out, &ExportOptions::default())?;
-            let path = file.path().strip_prefix(self.results)?.to_string_lossy().into_owned();
-            if self.out.join(&path).is_file() {
-                self.stored.insert(path, file.path());
-            }
+    fn add(&mut self, files: &[OwnFile]) -> anyhow::Result<()> {
+        for copy in self.export.add(files)?.into_iter().filter(|copy| copy.is_file()) {
+            self.stored.insert(copy.strip_prefix(self.out)?.to_string_lossy().into_owned());
         }
         Ok(())
+    }
+
+    /// The path and the text of each copied HTML page.
+    fn pages(&self) -> impl Iterator<Item = anyhow::Result<(String, String)>> {
+        self.stored.iter().filter(|path| path.ends_with(".html")).map(|path| {
+            let file = self.out.join(path);
+            let text =
+                fs::read(&file).with_context(|| format!("cannot read {}", file.display()))?;
+            let original = self.originals.get(path).cloned();
+            Ok((path.clone(), original.unwrap_or_else(|| String::from_utf8_lossy_owned(text))))
+        })
     }
 
     /// Writes all pages, with links to the files that the draft has by now.
@@ -128,15 +145,12 @@ impl Draft<'_> {
         let write = |path: &str, text: &str| {
             let file = self.out.join(path);
             create_folder(file.parent().unwrap_or(self.out))?;
-            let is_stored = |path: &str| self.stored.contains_key(path);
+            let is_stored = |path: &str| self.stored.contains(path);
             let page = path.ends_with(".html").then(|| self.site.publish(path, text, &is_stored));
             anyhow::Ok(files::write_atomically(&file, page.as_deref().unwrap_or(text).as_bytes())?)
         };
-        for (path, source) in self.stored.iter().filter(|(path, _)| path.ends_with(".html")) {
-            let page =
-                fs::read(source).with_context(|| format!("cannot read {}", source.display()))?;
-            write(path, &String::from_utf8_lossy(&page))?;
-        }
+        self.pages().try_for_each(|page| page.and_then(|(path, text)| write(&path, &text)))?;
+        let write = |path: &str, text: &str| write(path, &self.export.text(text));
         self.site.rendered.iter().try_for_each(|(path, text)| write(path, text))?;
         let edition = Edition::Exported { left_out };
         write(RUN_LIST, &page::run_list(self.site, runs, edition))?;

@@ -1,10 +1,11 @@
 //! Replaces an earlier site by a complete draft, and leaves all other files in its folder alone: a
-//! site is often a git repository, with files such as `CNAME`.
+//! site is often a git repository, with files such as `CNAME`. An exported file that the user has changed is
+//! the user's too.
 //!
-//! The marker lists the files that were exported. It names both the old and the new ones while they
+//! The marker lists the files that were exported, with their checksums. It names both the old and the new ones while they
 //! are exchanged, so a command that is killed leaves none behind that the next one would not know.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, FileType};
 use std::path::{Path, PathBuf};
 
@@ -14,6 +15,8 @@ use campaign::executor::file_tree::{
     total_size,
 };
 use campaign::executor::folder::INDEX;
+use platform::output;
+use report::file_record::Checksum;
 use report::files;
 use runner::usage::BadUsage;
 
@@ -23,6 +26,10 @@ const HEADING: &str = "The command `site` replaces these files:\n";
 
 /// Paths below the folder of a site.
 type Files = BTreeSet<PathBuf>;
+/// The checksums of the contents that exports gave to each file. Version 0.4.0 recorded none.
+type Exported = BTreeMap<PathBuf, BTreeSet<String>>;
+/// The room for a tab and a checksum in a line of the marker.
+const CHECKSUM_BYTES_MAX: u64 = 24;
 
 /// Refuses a folder that is neither new, nor empty, nor a site.
 pub(super) fn check_site(folder: &Path, results: &Path) -> Result<(), BadUsage> {
@@ -41,7 +48,7 @@ pub(super) fn check_site(folder: &Path, results: &Path) -> Result<(), BadUsage> 
 pub(super) fn clear_draft(draft: &Path) -> anyhow::Result<()> {
     entries(draft, FileType::is_dir)?.iter().try_for_each(|folder| remove_folder(folder))?;
     entries(draft, FileType::is_file)?.iter().try_for_each(|file| remove_file(file))?;
-    write_marker(draft, &Files::new())
+    write_marker(draft, &Exported::new())
 }
 
 /// The size in bytes that a draft has once it is installed.
@@ -53,8 +60,10 @@ pub(super) fn size(draft: &Path) -> anyhow::Result<u64> {
 
 /// The bytes that these files below `root` add to a site, with their lines in the marker.
 pub(super) fn size_of(files: &[PathBuf], root: &Path) -> anyhow::Result<u64> {
-    let lines =
-        relative(files, root).iter().map(|file| file.as_os_str().len() as u64 + 1).sum::<u64>();
+    let lines = relative(files, root)
+        .iter()
+        .map(|file| file.as_os_str().len() as u64 + 1 + CHECKSUM_BYTES_MAX)
+        .sum::<u64>();
     Ok(total_size(files)? + lines)
 }
 
@@ -66,7 +75,7 @@ pub(super) fn install(draft: &Path, site: &Path) -> anyhow::Result<()> {
     let old = exported(site)?;
     let is_taken = |file: &&PathBuf| {
         !is_reachable(site, file)
-            || !old.contains(*file) && site.join(file).symlink_metadata().is_ok()
+            || !old.contains_key(*file) && site.join(file).symlink_metadata().is_ok()
     };
     if let Some(file) = new.iter().find(is_taken) {
         let path = site.join(file);
@@ -76,7 +85,29 @@ pub(super) fn install(draft: &Path, site: &Path) -> anyhow::Result<()> {
         );
         return Err(BadUsage(reason).into());
     }
-    write_marker(site, &(&old | &new))?;
+    let checksum = |path: PathBuf| Checksum::of_path(&path).map(|it| it.to_string());
+    let (changed, old): (Exported, Exported) = old.into_iter().partition(|(file, known)| {
+        let path = site.join(file);
+        !known.is_empty()
+            && path.symlink_metadata().is_ok()
+            && checksum(path).is_none_or(|it| !known.contains(&it))
+    });
+    for file in changed.keys().filter(|file| new.remove(*file)) {
+        output::note(&format!(
+            "warning: {} has your changes, so it is not updated",
+            site.join(file).display()
+        ));
+    }
+    let mut after = changed;
+    after.extend(
+        new.iter().map(|file| (file.clone(), checksum(draft.join(file)).into_iter().collect())),
+    );
+    let mut both = after.clone();
+    for (file, known) in &old {
+        let present = known.is_empty().then(|| checksum(site.join(file))).flatten();
+        both.entry(file.clone()).or_default().extend(known.iter().cloned().chain(present));
+    }
+    write_marker(site, &both)?;
     // The start page comes last, so that all its links have targets.
     for file in new.iter().filter(|file| *file != Path::new(INDEX)).chain(new.get(Path::new(INDEX)))
     {
@@ -85,16 +116,16 @@ pub(super) fn install(draft: &Path, site: &Path) -> anyhow::Result<()> {
         if fs::rename(draft.join(file), &target).is_err() {
             // The site is on another file system.
             remove_file(&target)?;
-            copy_file(&draft.join(file), draft, site)?;
+            copy_file(&draft.join(file), &target)?;
         }
     }
-    for file in old.difference(&new).filter(|file| is_reachable(site, file)) {
+    for file in old.keys().filter(|file| !new.contains(*file) && is_reachable(site, file)) {
         remove_file(&site.join(file))?;
         let folders = file.ancestors().skip(1).filter(|folder| !folder.is_empty());
         // The first folder that is not empty ends this.
         let _ = folders.into_iter().try_for_each(|folder| fs::remove_dir(site.join(folder)));
     }
-    write_marker(site, &new)
+    write_marker(site, &after)
 }
 
 fn relative(files: &[PathBuf], root: &Path) -> Files {
@@ -108,23 +139,32 @@ fn is_reachable(site: &Path, file: &Path) -> bool {
         .all(|folder| site.join(folder).symlink_metadata().ok().is_none_or(|found| found.is_dir()))
 }
 
-fn write_marker(site: &Path, files: &Files) -> anyhow::Result<()> {
-    // A name with a line break would read as two others.
-    let names =
-        files.iter().filter_map(|file| file.to_str()).filter(|name| !name.contains(['\n', '\r']));
-    let lines: String = names.flat_map(|name| [name, "\n"]).collect();
+fn write_marker(site: &Path, files: &Exported) -> anyhow::Result<()> {
+    let line = |(file, checksums): (&PathBuf, &BTreeSet<String>)| {
+        // A name with a separator would read as another name.
+        let name = file.to_str().filter(|name| !name.contains(['\n', '\r', '\t']))?;
+        Some(checksums.iter().fold(name.to_owned(), |line, it| format!("{line}\t{it}")) + "\n")
+    };
+    let lines: String = files.iter().filter_map(line).collect();
     Ok(files::write_atomically(&site.join(MARKER), format!("{HEADING}{lines}").as_bytes())?)
 }
 
 /// The files that earlier exports wrote.
-fn exported(site: &Path) -> anyhow::Result<Files> {
+fn exported(site: &Path) -> anyhow::Result<Exported> {
     let marker = site.join(MARKER);
     if !marker.exists() {
-        return Ok(Files::new());
+        return Ok(Exported::new());
     }
     let text =
         fs::read_to_string(&marker).with_context(|| format!("cannot read {}", marker.display()))?;
-    Ok(text.lines().skip(1).filter(|line| is_below(line)).map(Into::into).collect())
+    let file = |line: &str| {
+        let mut fields = line.split('\t');
+        Some((
+            fields.next().filter(|name| is_below(name))?.into(),
+            fields.map(str::to_owned).collect(),
+        ))
+    };
+    Ok(text.lines().skip(1).filter_map(file).collect())
 }
 
 #[cfg(test)]
@@ -165,6 +205,18 @@ mod tests {
         assert!(
             export(site.path(), &["CNAME"]).unwrap_err().to_string().contains("CNAME, but a file")
         );
+    }
+
+    #[test]
+    fn a_file_that_the_user_has_changed_is_neither_replaced_nor_removed() {
+        let site = tempfile::tempdir().unwrap();
+        export(site.path(), &["index.html", "1.md", "2.md"]).unwrap();
+        let changed = ["index.html", "1.md"].map(|name| site.path().join(name));
+        changed.iter().for_each(|file| fs::write(file, "mine").unwrap());
+        for _ in 0..2 {
+            assert_eq!(export(site.path(), &["index.html"]).unwrap(), ["1.md", "index.html"]);
+        }
+        assert_eq!(changed.map(|file| fs::read_to_string(file).unwrap()), ["mine"; 2]);
     }
 
     #[test]

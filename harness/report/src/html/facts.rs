@@ -88,19 +88,9 @@ fn options_of(run: &RunInfo) -> Value {
             let is_hidden = name == ADAPTER_FILE || HIDDEN_OPTIONS.contains(&name.as_str());
             !is_hidden && !run.ignores(name) && !value.as_array().is_some_and(Vec::is_empty)
         });
-        fields.values_mut().for_each(hide_folders);
         fields.insert("seed".to_owned(), run.seed.into());
     }
     options
-}
-
-/// Reduces an absolute path to its last part, because a page may be published.
-fn hide_folders(value: &mut Value) {
-    if let Some((_, name)) =
-        value.as_str().filter(|it| it.starts_with('/')).and_then(|it| it.rsplit_once('/'))
-    {
-        *value = format!("…/{name}").into();
-    }
 }
 
 /// A command that may only be wrapped between its words; copying it gives the original text.

@@ -84,6 +84,11 @@ pub fn judge_recorded<'a>(folder: &Path, run: &'a RecordedRun) -> anyhow::Result
     let recording = Recording::new(&run.info, &run.facts, &run.events, &run.faults);
     let judged = analysis::analyze_with_metrics(Some(folder), recording, checks);
     detection::write(folder, &judged.results)?;
-    files::write_judged(folder, &judged, &detection::shown(folder))?;
+    files::write_judged(
+        folder,
+        &judged,
+        &detection::shown(folder),
+        super::records::own_files::write,
+    )?;
     Ok(judged)
 }

@@ -74,7 +74,7 @@ use self::records::SETTINGS;
 use self::records::disk_space::{self, DiskWatch};
 use self::records::live_run::LiveRun;
 use self::records::run_folder::RunFolder;
-use self::records::{cut_off, own_files, recorded_images, recorded_variables};
+use self::records::{cut_off, machine_paths, own_files, recorded_images, recorded_variables};
 use self::spec::Repeat;
 pub use self::spec::RunSpec;
 pub use self::spec::World;
@@ -136,6 +136,7 @@ pub fn create_run_folder(
         info.options["disk_model"] = spec.disk_model.unwrap_or_default().to_string().into();
     }
     files::write_run(&run_folder.path(), &info)?;
+    machine_paths::record_run(&run_folder.path(), run_folder.root())?;
     recorded_variables::record(&run_folder.path(), &options.adapter_file())?;
     combined::keep_own_workloads(&run_folder.path(), &options.parts)?;
     let kept = scenario::of_run(&info.options, options.seed);
@@ -335,7 +336,7 @@ fn write_results(
     if is_disposable && judged.results.exit() == Exit::Valid {
         return files::write_json(&folder.join("results.json"), &judged.results);
     }
-    files::write_judged(folder, judged, &detection::shown(folder)).map(drop)
+    files::write_judged(folder, judged, &detection::shown(folder), own_files::write).map(drop)
 }
 
 /// Removes the data of the run from a cluster that the harness does not run.
@@ -471,8 +472,11 @@ fn run_info(
         "version": adapter_file.version().unwrap_or_default(),
         "ignores": warnings::ignored(&adapter_file),
     });
-    let settings = options.settings.iter().map(|(name, value)| format!("{name}={value}"));
-    recorded[ADAPTER_FILE][SETTINGS] = Vec::from_iter(settings).join(",").into();
+    let chosen = adapter_file.settings().iter().filter(|setting| !setting.is_constant());
+    let mut settings =
+        Vec::from_iter(chosen.map(|it| format!("{}={}", it.name, options.settings.get(it.name))));
+    settings.sort();
+    recorded[ADAPTER_FILE][SETTINGS] = settings.join(",").into();
     let remarks = adapter_file.remarks();
     platform_notes.extend(remarks.clone());
     if let Some(legend) = adapter_file.services_text() {

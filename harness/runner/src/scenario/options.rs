@@ -73,6 +73,12 @@ impl Options {
             self.set("first-start", "unsynced");
         }
         self.unset(RETIRED);
+        // An export has hidden these folders, so the run finds its programs on the user's PATH again.
+        let is_hidden =
+            |folders: String| folders.split(':').any(|it| it.starts_with(systems::HIDDEN));
+        if self.get("search-path").is_some_and(is_hidden) {
+            self.unset("search-path");
+        }
     }
 
     /// Command-line arguments, such as `--nodes=3`, `--keep-quorum`.

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use serde::Deserialize;
 
+use super::private_values::parse;
 use super::sections::Scalar;
 
 /// Values by the long name of their option. A list stands for values that are separated by commas.
@@ -38,8 +39,7 @@ impl RunOptions {
 
 /// The name of the system in this adapter file, also if its programs are missing. `None` unless the file is TOML.
 pub fn name_in(path: &Path) -> Option<String> {
-    let text = path.is_file().then(|| super::read_text(path).ok())??;
-    let table: toml::Table = toml::from_str(&text).ok()?;
+    let table: toml::Table = parse(path)?;
     let name = table.get("name").and_then(toml::Value::as_str);
     name.or(path.file_stem()?.to_str()).map(str::to_owned)
 }
@@ -53,9 +53,7 @@ pub fn run_options_in(path: &Path) -> Vec<(String, String)> {
     struct File {
         options: RunOptions,
     }
-    // A pipe can be read only once.
-    let text = path.is_file().then(|| super::read_text(path).ok()).flatten();
-    let file = text.and_then(|text| toml::from_str::<File>(&text).ok());
+    let file = parse::<File>(path);
     let options = file.iter().flat_map(|file| file.options.iter());
     options
         .filter(|(name, _)| super::field_check::RUN_OPTIONS.contains(name))

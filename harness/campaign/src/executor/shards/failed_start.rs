@@ -7,6 +7,7 @@ use platform::output;
 use report::words;
 
 use super::{Part, ShardArgs, record};
+use crate::executor::redaction::Redactor;
 
 /// The name of the file with the error, in the shard's home folder. `.ci/nightly` writes the same file for
 /// a command that hangs or crashes.
@@ -27,9 +28,16 @@ impl FailedStart {
     pub fn write(args: &ShardArgs, group: &str, out: &Path, error: &anyhow::Error) {
         let Some(shard) = args.shard else { return };
         let home = out.join(record::FOLDER).join(shard.home_name(group));
+        // The file is published, and the further lines of an error may quote the user's adapter file.
+        let error = format!("{error:#}");
+        let mut lines = error.lines();
+        let first = lines.next().unwrap_or_default();
+        let more = lines.next().map_or("", |_| "\nThe output of the shard has the whole message.");
         // The command reports the error itself, also if this folder is the reason for it.
-        let _ = std::fs::create_dir_all(&home)
-            .and_then(|()| std::fs::write(home.join(FILE), format!("{error:#}")));
+        let _ = Redactor::of_results(&home).and_then(|redactor| {
+            std::fs::create_dir_all(&home)?;
+            Ok(std::fs::write(home.join(FILE), redactor.text(first) + more)?)
+        });
     }
 
     /// The error in `folder`, if that is the home folder of a shard and has one.

@@ -122,7 +122,7 @@ fn import(
         }
         match is_shared {
             true => kept_files::store_by_hash(file, &copy, to)?,
-            false => copy_file(file, from, to)?,
+            false => copy_file(file, &copy)?,
         }
     }
     Ok(!files.is_empty())

@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use report::exit_code::Tally;
-use report::files;
 use runner::run::records::own_files;
 use serde::{Deserialize, Serialize};
 use systems::Adapter;
@@ -126,7 +125,7 @@ impl ShardRun {
     pub(crate) fn save(&self, is_finished: bool) -> anyhow::Result<()> {
         let seconds = (self.earlier + self.began.elapsed()).as_secs_f64();
         let record = ShardRecord { seconds, is_finished, ..self.record.clone() };
-        Ok(files::write_json(&own_files::claim(record.folder.join(SHARD))?, &record)?)
+        own_files::write_state(&record.folder.join(SHARD), &record)
     }
 
     /// Saves the shard as finished. If the command was stopped, saves the shard as unfinished

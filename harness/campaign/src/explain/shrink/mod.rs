@@ -27,7 +27,7 @@ use anyhow::Context;
 use clap::Args;
 use record::program;
 use report::exit_code::Tally;
-use report::recorded_run;
+use report::{output_path, recorded_run};
 use runner::failure::{FaultEffects, FaultsAndSettings, Signature};
 use runner::run::RunSpec;
 use runner::run::command_line;
@@ -43,6 +43,7 @@ use self::candidate_runner::{CandidateRunner, Reproduction, ShrinkLimits, StopRe
 use super::Verbosity;
 use super::candidates::FailureHints;
 use super::rerun::{self, Rerun, RerunOptions};
+use crate::acceptance::AcceptedFile;
 use crate::executor::child_runs::ChildRuns;
 use crate::executor::folder::FolderLock;
 use crate::explain::kept_test::{self, KeptTest};
@@ -253,7 +254,8 @@ pub(crate) fn shrink_finding(
             while result.exists() {
                 result.as_mut_os_string().push("+");
             }
-            std::fs::rename(smallest, own_files::claim(result.clone())?)?;
+            own_files::add_to_enclosing(&result)?;
+            std::fs::rename(smallest, &result)?;
             Ok(result)
         });
         Ok(ShrunkFinding { run: kept.transpose()?, is_complete: !ended.searched.ended_early })
@@ -266,6 +268,15 @@ pub(crate) fn shrink_finding(
 /// Shrinks a run, and writes the result.
 pub fn shrink(runs: &ChildRuns, spec: &ShrinkSpec, progress: Verbosity) -> anyhow::Result<Shrunk> {
     let deadline = Instant::now() + spec.budget;
+    let usual_path = spec.run.join("shrunk.toml");
+    let output = spec.output.as_ref().filter(|path| !output_path::is_same_file(path, &usual_path));
+    if let Some(output) = output {
+        let adapter_file =
+            spec.rerun.adapter.clone().or(rerun::read_original_spec(&spec.run)?.adapter);
+        let accepted = AcceptedFile::default().or_beside(adapter_file.as_deref());
+        let inputs = adapter_file.as_deref().into_iter().chain([&spec.run, accepted.path()]);
+        output_path::check("--output", output, inputs).map_err(BadUsage)?;
+    }
     let accepted = rerun::accepted_findings_for(&spec.run)?;
     let failures = grouping::first_group(&spec.run, &accepted)?
         .map(|group| group.signatures())
@@ -277,8 +288,6 @@ pub fn shrink(runs: &ChildRuns, spec: &ShrinkSpec, progress: Verbosity) -> anyho
     let mut judge =
         CandidateRunner::new(runs, spec.run.join(FOLDER).join(RESULT), limits, oracle, progress);
     let result = judge.measure_failure_rate(&smallest, spec.runs);
-    let usual_path = || own_files::claim(spec.run.join("shrunk.toml"));
-    let path = spec.output.clone().map_or_else(usual_path, Ok)?;
     let mut scenario = match judge.first_failed.as_ref().or(run.as_ref()) {
         Some(failed) => {
             let mut test = KeptTest::of_run(failed, &goal.failures)?;
@@ -299,7 +308,10 @@ pub fn shrink(runs: &ChildRuns, spec: &ShrinkSpec, progress: Verbosity) -> anyho
         result.failed,
         result.runs
     );
-    scenario.write(&kept_files::path_on_machine(&path))?;
+    let path = match output {
+        Some(path) => scenario.write(&kept_files::path_on_machine(path)).map(|()| path.clone())?,
+        None => own_files::write_new(&usual_path, scenario.text().as_bytes())?,
+    };
     if let Some(StopReason::Failed(error)) = judge.stop_reason.take() {
         return Err(error).context("make a run");
     }

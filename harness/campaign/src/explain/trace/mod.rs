@@ -8,7 +8,6 @@
 mod losses;
 mod panels;
 
-use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
@@ -18,7 +17,7 @@ use report::files;
 use report::recorded_run::{self, RecordedRun};
 use report::trace::{self, Trace};
 use runner::failure::FaultEffects;
-use runner::run::records::own_files::{self, claim};
+use runner::run::records::own_files;
 use runner::run::spec::observation;
 use runner::run::spec::observation::Observation;
 use runner::run::{RunSpec, detection};
@@ -77,7 +76,7 @@ pub(crate) fn replay_and_trace(
                 program::command()
             );
         }
-        fs::rename(same.join(PACKETS), claim(folder.join(PACKETS))?)
+        own_files::move_in(&same.join(PACKETS), &folder.join(PACKETS))
             .context("cannot save the packet capture")?;
         let without = replays.get(1).and_then(|replay| {
             let outcome = replay.evidence_of_history(FaultEffects::Optional);
@@ -106,9 +105,9 @@ fn without_last_triggered(spec: &RunSpec, run: &RecordedRun) -> Option<RunSpec> 
 
 /// Writes the trace into the folder of its run, and rewrites the run's report to include it.
 pub(crate) fn publish(folder: &Path, trace: &Trace) -> anyhow::Result<()> {
-    files::write_json(&claim(folder.join(trace::FILE))?, trace)?;
+    own_files::write_json(&folder.join(trace::FILE), trace)?;
     let run = RecordedRun::read(folder)?;
     let results = recorded_run::results(folder)?;
-    files::write_report(folder, &run, &results, &detection::shown(folder))?;
+    files::write_report(folder, &run, &results, &detection::shown(folder), own_files::write)?;
     Ok(())
 }

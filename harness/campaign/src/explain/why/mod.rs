@@ -32,7 +32,7 @@ use platform::output;
 use report::exit_code::Tally;
 use report::recorded_run::{self, RecordedRun};
 use report::trace::{Contrast, Trace};
-use report::{files, node_log, words};
+use report::{node_log, words};
 use runner::failure::{FaultEffects, Signature};
 use runner::run::prepare::refusals;
 use runner::run::records::own_files;
@@ -202,7 +202,7 @@ pub fn why(runs: &ChildRuns, spec: &WhySpec, progress: Verbosity) -> anyhow::Res
         let report = avoided.join("latest/report.html");
         text += &format!("\nlast branch without the violation: {}\n", report.display());
     }
-    files::write_atomically(&own_files::claim(folder.join("why.txt"))?, text.as_bytes())?;
+    own_files::write(&folder.join("why.txt"), text.as_bytes())?;
     Ok(Explained::new(runs, Some(bounds), report, format!("\n{text}")))
 }
 

@@ -26,7 +26,7 @@ pub(super) fn render(report: &BugReport<'_>) -> String {
         }
         (first_screen(report))
         (details(report))
-        @if let Some(run) = &report.run { (steps(run)) }
+        @if let Some(run) = &report.run { (steps(report, run)) }
         (cause(&report.trace))
         @if !report.rare.is_empty() {
             section { h2 { "Functions that the nodes called in this run, but in few other runs" } (event_list(&report.rare)) }
@@ -117,7 +117,7 @@ fn details(report: &BugReport<'_>) -> Markup {
     }
 }
 
-fn steps(run: &ShownRun) -> Markup {
+fn steps(report: &BugReport<'_>, run: &ShownRun) -> Markup {
     html! {
         section {
             h2 { "Steps to reproduce" }
@@ -125,9 +125,7 @@ fn steps(run: &ShownRun) -> Markup {
             p { strong { "Expected: " } (with_code(&run.steps.expected)) }
             p { strong { "Actual: " } (with_code(&run.steps.actual)) }
             @for note in run.steps.notes.iter().chain(&run.requests()) { p.note { (with_code(note)) } }
-            @for (node, script) in &run.start_scripts {
-                details { summary { "Command line and configuration of " (node) } div.scroll { pre { (script) } } }
-            }
+            @if let Some(sentences) = report.about_complete_report() { p.note { (with_code(&sentences)) } }
         }
     }
 }

@@ -12,8 +12,21 @@ const ABOUT_SCRIPTS: &str = "Each node had an IP address of its own. To run all 
     replace the first three numbers of each address with `127.0.0`. Paths that begin with `./` are in the folder of \
     the adapter file, and `harness` is the executable of Breakwater.";
 
-pub(super) fn render(report: &BugReport<'_>) -> JobSummary {
+const READ_FIRST: &str = "Read this report before you share it, and then delete this paragraph. The report \
+    has the command lines, variables and configuration files of the nodes, with any passwords and keys.";
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Edition {
+    Public,
+    /// With the nodes' command lines and configuration.
+    Complete,
+}
+
+pub(super) fn render(report: &BugReport<'_>, edition: Edition) -> JobSummary {
     let mut text = JobSummary::new(&report.title());
+    if edition == Edition::Complete {
+        text.paragraph(READ_FIRST);
+    }
     text.paragraph(&report.verdict_sentence());
     report.remarks().iter().for_each(|remark| text.paragraph(remark));
     let shown = report.shown;
@@ -41,13 +54,16 @@ pub(super) fn render(report: &BugReport<'_>) -> JobSummary {
     let variants = Vec::from_iter(report.finding.variants().into_iter().map(|(text, _)| text));
     block(&mut text, VARIANTS, if variants.len() > 1 { &variants } else { &[] });
     add_trace(&mut text, report);
-    if let Some(run) = report.run.as_ref().filter(|run| !run.start_scripts.is_empty()) {
+    if edition == Edition::Complete {
         text.heading("Command lines and configuration");
         text.paragraph(ABOUT_SCRIPTS);
-        for (node, script) in &run.start_scripts {
+        for (node, script) in report.start_scripts() {
             text.paragraph(&format!("{node}:"));
             text.code(script);
         }
+    } else if let Some(sentences) = report.about_complete_report() {
+        text.heading("Configuration of the nodes");
+        text.paragraph(&sentences);
     }
     text.heading("Reproduction with Breakwater");
     text.paragraph(&report.instructions());

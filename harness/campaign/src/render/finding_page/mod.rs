@@ -1,5 +1,6 @@
 //! Writes the files of each finding: the page `findings/N.html`, the same content as Markdown in `N.md`
-//! for an issue tracker, and the scenario `N.toml` for `confirm` and `accept`.
+//! for an issue tracker, and the scenario `N.toml` for `confirm` and `accept`. The Markdown names no folder
+//! of this machine. Only `private/N.md` has the nodes' command lines and configuration too.
 //!
 //! Page and text begin with what leads to the cause: the title, the command, the counterexample, the
 //! faults and the node's log. All of that comes from one run, so it is there as soon as the run ends.
@@ -11,16 +12,19 @@ mod service_clues;
 mod sketch;
 mod steps;
 
+use std::fs::DirBuilder;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use record::{FaultOutcome, program};
 use report::recorded_run::RecordedRun;
 use report::results::{ADAPTER_FILE, REQUESTS, Results, RunInfo};
 use report::trace::{Row, Trace};
-use report::{disk_losses, files, recorded_run, words};
+use report::{disk_losses, recorded_run, words};
 use runner::failure::{Failure, RECOVERY, START};
 use runner::run::detection;
-use runner::run::records::own_files::{self, claim};
+use runner::run::records::machine_paths::MachinePaths;
+use runner::run::records::own_files;
 use runner::run::records::recorded_images;
 use runner::run::spec::DEFAULT_SYSTEM;
 use runner::run::{combined, command_line};
@@ -29,9 +33,12 @@ use systems::start_script;
 use workloads::registry;
 
 use self::clues::FailureContext;
+use self::markdown::Edition;
 use self::steps::Steps;
 use crate::acceptance::EntrySignatures;
 use crate::evaluation::{Campaign, Evaluation, FailureAge, finding_file};
+use crate::executor::exported::complete_report;
+use crate::executor::redaction::Redactor;
 use crate::explain::kept_test::{self, KeptTest};
 use crate::grouping::Finding;
 use crate::outcome::{RunFailure, STORE_SIMULATION, ShrinkStage, UsualLines};
@@ -135,7 +142,10 @@ impl FindingPages {
             if let Some(scenario) =
                 unstarted.and_then(|run| kept_test(&root.join(run), finding, evaluation))
             {
-                scenario.write(&claim(root.join(finding_file(number, "toml")))?)?;
+                own_files::write(
+                    &root.join(finding_file(number, "toml")),
+                    scenario.text().as_bytes(),
+                )?;
             }
             *written = content;
         }
@@ -146,6 +156,7 @@ impl FindingPages {
             for extension in EXTENSIONS {
                 own_files::remove_file(&root.join(finding_file(number, extension)))?;
             }
+            own_files::remove_file(&root.join(complete_report(number)))?;
         }
         Ok(())
     }
@@ -276,11 +287,10 @@ impl ShownRun {
         lines.collect()
     }
 
-    /// The scenario as the page prints it, without local paths.
+    /// The scenario as the page prints it. Another machine finds the programs on its own PATH.
     fn scenario_text(&self) -> String {
         let mut scenario = Scenario::clone(&self.scenario);
         scenario.options.unset("search-path");
-        kept_test::hide_folders(&mut scenario);
         scenario.text()
     }
 }
@@ -383,18 +393,46 @@ impl BugReport<'_> {
         let path = |extension| root.join(finding_file(self.number, extension));
         let plan = &self.finding.smallest.run.plan;
         match &self.run {
-            Some(run) => run.scenario.write(&claim(path("toml"))?)?,
-            None if !plan.is_empty() => {
-                files::write_atomically(&claim(path("toml"))?, plan.as_bytes())?
-            }
+            Some(run) => drop(own_files::write(&path("toml"), run.scenario.text().as_bytes())?),
+            None if !plan.is_empty() => drop(own_files::write(&path("toml"), plan.as_bytes())?),
             // The file may be left over from another finding that had this number.
             None if self.finding.example.run.folder.is_none() => {
                 own_files::remove_file(&path("toml"))?
             }
             None => {}
         }
-        files::write_atomically(&claim(path("html"))?, html::render(self).as_bytes())?;
-        Ok(files::write_atomically(&claim(path("md"))?, markdown::render(self).text().as_bytes())?)
+        own_files::write(&path("html"), html::render(self).as_bytes())?;
+
+        let mut paths = MachinePaths::of_command();
+        let run = self.finding.smallest.run.folder.as_ref().map(|run| root.join(run));
+        run.as_deref().into_iter().chain([root]).for_each(|it| paths.join(MachinePaths::read(it)));
+        let public = Redactor::new(&paths)?.text(markdown::render(self, Edition::Public).text());
+        own_files::write(&path("md"), public.as_bytes())?;
+        let complete = root.join(complete_report(self.number));
+        if self.start_scripts().is_empty() {
+            return Ok(own_files::remove_file(&complete)?);
+        }
+        // The report may quote a key that other users of the machine must not read.
+        DirBuilder::new().recursive(true).mode(0o700).create(complete.with_file_name(""))?;
+        own_files::write(&complete, markdown::render(self, Edition::Complete).text().as_bytes())?;
+        Ok(())
+    }
+
+    fn start_scripts(&self) -> &[(String, String)] {
+        self.run.as_ref().map_or(&[], |run| &run.start_scripts)
+    }
+
+    /// Tells where the report with the configuration of the nodes is. `None` if the run has recorded none.
+    fn about_complete_report(&self) -> Option<String> {
+        (!self.start_scripts().is_empty()).then(|| {
+            format!(
+                "This report leaves out the command lines, variables and configuration files of the nodes. On the \
+                 machine of the run, `export FOLDER --include configuration` adds the complete report as `{}`, \
+                 where FOLDER is that of the suite run or search. Read that report before you share it, because it \
+                 has any passwords and keys that the nodes were given.",
+                complete_report(self.number)
+            )
+        })
     }
 
     fn title(&self) -> String {
@@ -439,7 +477,7 @@ impl BugReport<'_> {
                 ]
             }
         };
-        // The printed scenario has only the name of a folder outside of the project.
+        // The published scenario does not name a folder outside of the project.
         let programs = self.run.as_ref().and_then(|run| run.scenario.options.get("programs"));
         let is_hidden = scenario.is_none()
             && words[0] == "--scenario"

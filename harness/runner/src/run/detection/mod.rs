@@ -68,7 +68,7 @@ const FOUND_MAX: usize = 10;
 
 /// Writes `failures.json` into the folder `run`, whose checks have just given `results`.
 pub fn write(run: &Path, results: &Results) -> Result<(), files::WriteError> {
-    files::write_json(&run.join(FILE), &list(run, results))
+    super::records::own_files::write_json(&run.join(FILE), &list(run, results)).map(drop)
 }
 
 /// Reads the failures of the run in the folder `run`. Without a `failures.json`, as in runs of

@@ -163,6 +163,8 @@ impl ResolvedRun {
         }
         let settings = settings(&spec, adapter_file)?;
         check_nodes(adapter_file, &settings, &spec)?;
+        let chosen = |text: String| Settings::without_constant(&text, adapter_file.settings());
+        spec.settings = spec.settings.take().map(chosen).filter(|text| !text.is_empty());
         if !super::store_program::is_run_by(adapter_file) {
             spec.programs = programs(spec.programs.take(), subject.name())?;
         }
@@ -394,6 +396,11 @@ pub fn ending(spec: &RunSpec) -> Result<Option<Step>, BadUsage> {
 /// without any.
 fn programs(given: Option<PathBuf>, system: &str) -> Result<Option<PathBuf>, BadUsage> {
     match (given, systems::programs_in_use()) {
+        (Some(folder), None) if folder.starts_with(systems::HIDDEN) => Err(BadUsage(
+            "the run had its programs in a folder that its export does not name\n\
+             hint: give that folder: --scenario RUN/scenario.toml --programs FOLDER"
+                .to_owned(),
+        )),
         (Some(folder), None) => Err(BadUsage(format!(
             "--programs {}: there is no program of the system {system}\n\
              hint: give the folder of an unpacked package or archive, or one with its programs",

@@ -4,13 +4,15 @@ pub mod cut_off;
 pub mod disk_space;
 pub mod find_runs;
 pub mod live_run;
+pub mod machine_paths;
 pub mod own_files;
 pub mod recorded_images;
 pub mod recorded_variables;
 pub mod run_files;
 pub mod run_folder;
 
-/// The entry of [`report::results::ADAPTER_FILE`] with all settings of a run, defaults included.
+/// The entry of [`report::results::ADAPTER_FILE`] with the settings of a run that have several values,
+/// defaults included.
 pub const SETTINGS: &str = "settings";
 /// The folder of a simulated run with the files that it has read from the machine.
 pub const KEPT_FILES: &str = "world-files";

@@ -1,5 +1,6 @@
-//! The record of the files that Breakwater has written into a folder of results. Users keep notes and
-//! copies among those files, so Breakwater deletes and exports only what a record lists.
+//! Tells the files that Breakwater has written into a folder of results from the user's files. Users keep
+//! notes among those files and edit some, so Breakwater replaces, deletes and exports only a file that a record
+//! (`report::file_record`) lists, and only while the file has a content that Breakwater gave it.
 //!
 //! ```text
 //! CAMPAIGN/breakwater-files.jsonl                "hunt.json", "findings/1.md", "runs/0001-set-7"
@@ -9,24 +10,32 @@
 //!
 //! A path is recorded before its file is written, so a kill leaves no unknown file behind. Only a run
 //! writes its record when it ends. Until then, and for runs of version 0.3.0, `run_files` tells its files.
+//!
+//! This file lists and removes files; `changes` detects edits, and `writing` writes around the user's files.
 
-use std::collections::BTreeSet;
-use std::fs::{self, File};
-use std::io::{self, Write};
+mod changes;
+mod released;
+#[cfg(test)]
+mod tests;
+mod writing;
+
+use std::fs;
+use std::io;
 use std::path::{Component, Path, PathBuf};
 
 use anyhow::Context;
-use platform::output;
+pub use report::file_record::RECORD;
+use report::file_record::{self, Checksum, exists as has_record, names as read};
 
+pub use self::changes::{record_contents, split_changed};
+use self::released::of_released_campaign;
+pub use self::writing::{
+    check_unchanged, move_in, remove_file, usual_name, write, write_json, write_new, write_state,
+};
 use super::run_files;
-use super::run_folder::CREATED;
-
-/// The name of a record. Each line is a JSON string, so that a line which a full disk has cut short cannot
-/// be mistaken for a shorter path.
-pub const RECORD: &str = "breakwater-files.jsonl";
 
 /// A file that Breakwater has written, or a folder that it treats as one piece, such as a node's data.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct OwnFile {
     /// The folder of the campaign, of the child process or of the run to which the file belongs.
     pub owner: PathBuf,
@@ -38,44 +47,36 @@ impl OwnFile {
     pub fn path(&self) -> PathBuf {
         self.owner.join(&self.name)
     }
+
+    pub fn is_record(&self) -> bool {
+        self.name == *RECORD
+    }
 }
 
 /// Creates `folder` with a record of its own, which lists `names`. The enclosing record lists the folder.
 pub fn create(folder: &Path, names: &[&str]) -> anyhow::Result<()> {
     fs::create_dir_all(folder).with_context(|| format!("cannot create {}", folder.display()))?;
     append(folder, names)?;
-    enclosing_record(folder)?.map_or(Ok(()), |(owner, name)| append(&owner, &[name]))
+    add_to_enclosing(folder)
 }
 
-/// Records that Breakwater is about to write `path`, and returns the path. A user's file at that path is
-/// renamed. Outside of a folder with a record, this only creates the parent folder.
-pub fn claim(path: PathBuf) -> anyhow::Result<PathBuf> {
-    let Some((owner, name)) = enclosing_record(&path)? else { return Ok(path) };
-    if is_listed(&owner, &name) {
-        return Ok(path);
-    }
-    move_aside(&path)?;
-    append(&owner, &[name])?;
-    Ok(path)
-}
-
-/// Renames the user's file at `path`, if there is one, because Breakwater needs that name.
-pub fn move_aside(path: &Path) -> anyhow::Result<()> {
-    if path.symlink_metadata().is_ok() {
-        let aside = path.with_added_extension(format!("yours-{}", crate::run::spec::random_seed()));
-        fs::rename(path, &aside).with_context(|| format!("cannot rename {}", path.display()))?;
-        output::note(&format!(
-            "warning: Breakwater needs the name {}, so your file is now {}",
-            path.display(),
-            aside.display()
-        ));
-    }
-    Ok(())
+/// Lists `path` in the nearest record above it, if there is one.
+pub fn add_to_enclosing(path: &Path) -> anyhow::Result<()> {
+    let found =
+        enclosing_record(path).with_context(|| format!("cannot create {}", path.display()))?;
+    found.map_or(Ok(()), |OwnFile { owner, name }| append(&owner, &[name]))
 }
 
 /// Lists `name`, a new path in `folder`, if that folder has a record.
 pub fn add(folder: &Path, name: impl AsRef<Path>) -> anyhow::Result<()> {
     if has_record(folder) { append(folder, &[name]) } else { Ok(()) }
+}
+
+/// Lists the file `name` in `folder` with its present content, if that folder has a record.
+pub fn add_written(folder: &Path, name: &Path) -> anyhow::Result<()> {
+    add(folder, name)?;
+    let checksum = Checksum::of_path(&folder.join(name)).filter(|_| has_record(folder));
+    Ok(changes::append(folder, checksum.map(|it| (name.to_owned(), it)).as_slice())?)
 }
 
 /// Gives a run that has ended a record of all its files. Files that appear later are the user's.
@@ -90,15 +91,24 @@ pub fn record_run(run: &Path) {
         // Without a record the names of the files count, which misses fewer than a part of the list.
         let _ = fs::remove_file(run.join(RECORD));
     }
+    // Without checksums the times of the files count.
+    let _ = changes::adopt(run);
+}
+
+/// Gives `copy`, which has some files of the folder `original`, a record of these files and of their new content.
+pub fn record_copy(original: &Path, copy: &Path) -> anyhow::Result<()> {
+    let Some(names) = read(original) else { return Ok(()) };
+    let mut names = Vec::from_iter(names.iter().map(|name| usual_name(name)));
+    // Runs create the pool when they need it.
+    names.retain(|name| name == super::KEPT_FILES_POOL || copy.join(name).exists());
+    fs::create_dir_all(copy).with_context(|| format!("cannot create {}", copy.display()))?;
+    append(copy, &names)?;
+    record_contents(copy).with_context(|| format!("cannot write {}", copy.join(RECORD).display()))
 }
 
 /// Gives the folder of a campaign its record, if it has none yet.
 pub fn adopt_campaign(folder: &Path) -> anyhow::Result<()> {
     if has_record(folder) { Ok(()) } else { append(folder, &of_released_campaign(folder)) }
-}
-
-fn has_record(folder: &Path) -> bool {
-    folder.join(RECORD).is_file()
 }
 
 /// The existing files of the campaign in `folder`, with those of its runs, oldest first.
@@ -118,29 +128,40 @@ pub fn list_below(folder: &Path) -> Vec<OwnFile> {
     files
 }
 
-/// Deletes `files`, newest first, and the folders up to `folder` that are empty afterwards.
+/// Deletes those of `files` that the user has not changed, newest first, and the folders up to `folder` that are
+/// empty afterwards.
 pub fn remove(folder: &Path, files: &[OwnFile]) -> anyhow::Result<()> {
-    let mut parents = BTreeSet::from([folder.to_owned()]);
-    for file in files.iter().rev() {
-        let path = file.path();
-        match if is_folder(&path) { fs::remove_dir_all(&path) } else { fs::remove_file(&path) } {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            removed => removed.with_context(|| format!("cannot remove {}", path.display()))?,
+    let (unchanged, changed) = split_changed(files);
+    let (records, others): (Vec<_>, Vec<_>) = unchanged.into_iter().partition(|it| it.is_record());
+    others.iter().rev().try_for_each(|file| delete(&file.path(), &file.owner))?;
+    // Without its record, a later command would take the user's files in a folder for Breakwater's.
+    let is_listed_above =
+        folder.canonicalize().is_ok_and(|it| file_record::enclosing(&it).is_some());
+    for record in records.iter().rev() {
+        let is_needed = changed.iter().any(|file| file.owner.starts_with(&record.owner))
+            || is_listed_above && children(&record.owner).len() > 1;
+        if !is_needed {
+            delete(&record.path(), folder)?;
         }
-        let inside = path.ancestors().skip(1).take_while(|it| it.starts_with(folder));
-        parents.extend(inside.map(Path::to_owned));
     }
-    // A folder stays if the user has files in it.
-    parents.iter().rev().for_each(|parent| drop(fs::remove_dir(parent)));
+    files.iter().rev().for_each(|file| remove_empty(&file.owner, folder));
+    remove_empty(folder, folder);
     Ok(())
 }
 
-/// Deletes the file at `path`, if it exists and is recorded.
-pub fn remove_file(path: &Path) -> anyhow::Result<()> {
-    match enclosing_record(path)? {
-        Some((owner, name)) if is_listed(&owner, &name) => remove(path, &[OwnFile { owner, name }]),
-        _ => Ok(()),
+/// Deletes a file or folder, and the folders up to `root` that are empty afterwards.
+fn delete(path: &Path, root: &Path) -> anyhow::Result<()> {
+    match if is_folder(path) { fs::remove_dir_all(path) } else { fs::remove_file(path) } {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+        removed => removed.with_context(|| format!("cannot remove {}", path.display()))?,
     }
+    remove_empty(path.parent().unwrap_or(root), root);
+    Ok(())
+}
+
+/// Removes `folder` and its parents up to `root`, as far as they are empty.
+fn remove_empty(folder: &Path, root: &Path) {
+    let _ = folder.ancestors().take_while(|it| it.starts_with(root)).try_for_each(fs::remove_dir);
 }
 
 /// Deletes the recorded files in `folder`. If it has no record, as the parent of several runs has not,
@@ -156,41 +177,23 @@ pub fn delete_recorded_files(folder: &Path) -> anyhow::Result<()> {
     remove(folder, &[])
 }
 
-/// The nearest folder above `path` that has a record, and the path below it. Creates the parent of `path`.
-fn enclosing_record(path: &Path) -> anyhow::Result<Option<(PathBuf, PathBuf)>> {
-    let resolve = || -> io::Result<PathBuf> {
-        let path = std::path::absolute(path)?;
-        let parent = path.parent().unwrap_or(&path);
-        fs::create_dir_all(parent)?;
-        Ok(parent.canonicalize()?.join(path.file_name().unwrap_or_default()))
-    };
-    let path = resolve().with_context(|| format!("cannot create {}", path.display()))?;
-    let owner = path.ancestors().skip(1).find(|folder| has_record(folder));
-    Ok(owner.and_then(|owner| Some((owner.to_owned(), path.strip_prefix(owner).ok()?.to_owned()))))
-}
-
-fn is_listed(owner: &Path, name: &Path) -> bool {
-    read(owner).iter().flatten().any(|listed| name.starts_with(listed))
+/// The nearest folder above `path` that has a record, and the path below it. `None` also inside a run that has
+/// no record yet. Creates the parent of `path`.
+fn enclosing_record(path: &Path) -> io::Result<Option<OwnFile>> {
+    let path = std::path::absolute(path)?;
+    let parent = path.parent().unwrap_or(&path);
+    fs::create_dir_all(parent)?;
+    let path = parent.canonicalize()?.join(path.file_name().unwrap_or_default());
+    let found = file_record::enclosing(&path)
+        .filter(|(owner, _)| !path.ancestors().skip(1).take_while(|it| it != owner).any(is_run));
+    Ok(found.map(|(owner, name)| OwnFile { owner: owner.into(), name: name.into() }))
 }
 
 fn append(folder: &Path, names: &[impl AsRef<Path>]) -> anyhow::Result<()> {
-    // The line break comes first, in case the previous line was cut short.
-    let line = |name: &Path| format!("\n{}", serde_json::Value::from(name.to_string_lossy()));
-    let lines: String = names.iter().map(|name| line(name.as_ref())).collect();
-    let path = folder.join(RECORD);
-    let opened = File::options().append(true).create(true).open(&path);
-    opened
-        .and_then(|mut file| file.write_all(lines.as_bytes()))
-        .with_context(|| format!("cannot write {}", path.display()))
-}
-
-/// The paths in the record of `folder`, each once. `None` if there is no record.
-fn read(folder: &Path) -> Option<Vec<PathBuf>> {
-    let bytes = has_record(folder).then(|| fs::read(folder.join(RECORD)).unwrap_or_default())?;
-    let lines = bytes.split(|byte| *byte == b'\n').flat_map(serde_json::from_slice::<PathBuf>);
-    let mut seen = BTreeSet::new();
-    let names = [RECORD.into()].into_iter().chain(lines);
-    Some(names.filter(|name| seen.insert(name.clone())).collect())
+    // An addition changes the time of the record, from which edits in an older folder are recognised.
+    changes::adopt(folder)
+        .and_then(|()| file_record::append(folder, names, &[]))
+        .with_context(|| format!("cannot write {}", folder.join(RECORD).display()))
 }
 
 fn list(owner: &Path, names: Vec<PathBuf>, files: &mut Vec<OwnFile>) {
@@ -244,9 +247,14 @@ fn is_plain_folder(owner: &Path, name: &Path) -> bool {
     // The names of kept files are hashes of their content, and a node may give its files any name.
     let is_one_piece = name.ends_with(super::KEPT_FILES)
         || name.ends_with(super::KEPT_FILES_POOL)
-        || name.iter().nth_back(2).is_some_and(|part| part == "nodes");
+        || is_of_node(name);
     let path = owner.join(name);
     !is_one_piece && is_folder(&path) && !is_empty(&path)
+}
+
+/// Whether `name` lies directly in the folder of a node, as `nodes/n1/data` does.
+fn is_of_node(name: &Path) -> bool {
+    name.iter().nth_back(2).is_some_and(|part| part == "nodes")
 }
 
 fn is_empty(folder: &Path) -> bool {
@@ -255,49 +263,6 @@ fn is_empty(folder: &Path) -> bool {
 
 pub fn is_run(folder: &Path) -> bool {
     folder.join("run.json").exists()
-}
-
-/// The files of a campaign whose release kept no record, as far as its other files tell.
-fn of_released_campaign(folder: &Path) -> Vec<PathBuf> {
-    let mut names = Vec::from(
-        [
-            CREATED,
-            "record.json",
-            "hunt.json",
-            "shard.json",
-            "merged.json",
-            "findings.json",
-            "functions.txt",
-            "ordinary-functions.json",
-            "index.html",
-            "junit.xml",
-            "summary.md",
-            "sample/report.html",
-            super::KEPT_FILES_POOL,
-        ]
-        .map(PathBuf::from),
-    );
-    let pages = (1..).map(|number| PathBuf::from(format!("findings/{number}.html")));
-    for page in pages.take_while(|page| folder.join(page).exists()) {
-        names.extend(["html", "md", "toml"].map(|extension| page.with_extension(extension)));
-    }
-    let search = fs::read_to_string(folder.join("hunt.json")).unwrap_or_default();
-    for path in [children(folder), children(&folder.join("runs"))].concat() {
-        let name = path.trim_prefix(folder);
-        // A search stores the command `explore --plan FOLDER/NAME.toml` for each fault plan that it wrote.
-        let end = format!("/{}", name.display());
-        let mut commands = search.split("--plan ").skip(1).flat_map(|rest| rest.split('"').next());
-        let is_plan = end.ends_with(".toml") && commands.any(|it| it.contains(&end));
-        // The folder of a child process has its output, and that of negative controls has their options.
-        let is_of_process = name.starts_with("runs") && path.join("stderr.txt").exists();
-        let is_of_controls = end.starts_with("/controls") && path.join("specs.json").exists();
-        if is_plan || is_of_process || is_of_controls {
-            names.push(name.to_owned());
-        }
-    }
-    // Runs create the pool when they need it.
-    names.retain(|name| name == super::KEPT_FILES_POOL || folder.join(name).exists());
-    names
 }
 
 fn children(folder: &Path) -> Vec<PathBuf> {
@@ -310,93 +275,4 @@ fn children(folder: &Path) -> Vec<PathBuf> {
 /// False for a symbolic link to a folder.
 fn is_folder(path: &Path) -> bool {
     path.symlink_metadata().is_ok_and(|metadata| metadata.is_dir())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn write(root: &Path, files: &[&str]) {
-        for file in files.iter().map(|file| root.join(file)) {
-            fs::create_dir_all(file.parent().unwrap()).unwrap();
-            fs::write(file, "").unwrap();
-        }
-    }
-
-    /// Removes the campaign in `root`, and returns the files that are left.
-    fn left_after_removal(root: &Path) -> Vec<String> {
-        remove(root, &of_campaign(root)).unwrap();
-        let (mut left, mut waiting) = (Vec::new(), children(root));
-        while let Some(path) = waiting.pop() {
-            match is_folder(&path) {
-                true => waiting.extend(children(&path)),
-                false => left.insert(0, path.strip_prefix(root).unwrap().display().to_string()),
-            }
-        }
-        left
-    }
-
-    #[test]
-    fn only_recorded_files_are_removed() {
-        let temporary = tempfile::tempdir().unwrap();
-        let root = temporary.path();
-        adopt_campaign(root).unwrap();
-        fs::write(claim(root.join("findings/1.md")).unwrap(), "").unwrap();
-        for slot in ["runs/ended", "runs/killed"].map(|slot| root.join(slot)) {
-            create(&slot, &["stdout.txt"]).unwrap();
-            add(&slot, "set/1").unwrap();
-            write(&slot, &["stdout.txt", "set/1/run.json", "set/1/nodes/n1/data/wal"]);
-        }
-        let ended = root.join("runs/ended/set/1");
-        fs::create_dir_all(ended.join("assertions/n1")).unwrap();
-        write(&ended, &["nodes/n1/saved-during-the-run"]);
-        record_run(&ended);
-        let own = [
-            "adapter-2.toml",
-            "findings/2.md",
-            "runs/ended/set/1/assertions/n1/notes",
-            "runs/ended/set/1/nodes/n1/saved-during-the-run",
-            "runs/ended/set/1/why.txt",
-            "runs/killed/set/1/notes",
-            "runs/notes",
-        ];
-        write(root, &own);
-        assert_eq!(left_after_removal(root), own);
-    }
-
-    #[test]
-    fn a_campaign_without_a_record_loses_only_the_files_that_it_names() {
-        let temporary = tempfile::tempdir().unwrap();
-        let root = temporary.path();
-        write(root, &["findings/1.html", "findings/1.md", "terms-7.toml", "runs/a/stderr.txt"]);
-        let search = r#"{"command": "explore --plan /x/terms-7.toml", "adapter": "/a-2.toml"}"#;
-        fs::write(root.join("hunt.json"), search).unwrap();
-        let own =
-            ["a-2.toml", "findings/3.html", "mine/specs.json", "mine/stderr.txt", "runs/copy/log"];
-        write(root, &own);
-        assert_eq!(left_after_removal(root), own);
-    }
-
-    #[test]
-    fn a_file_of_the_user_is_not_overwritten() {
-        let root = tempfile::tempdir().unwrap();
-        adopt_campaign(root.path()).unwrap();
-        fs::write(root.path().join("summary.md"), "mine").unwrap();
-        for _ in 0..2 {
-            fs::write(claim(root.path().join("summary.md")).unwrap(), "new").unwrap();
-        }
-        let [left] = &left_after_removal(root.path())[..] else { panic!("one file is left") };
-        assert_eq!(fs::read_to_string(root.path().join(left)).unwrap(), "mine");
-    }
-
-    #[test]
-    fn a_damaged_record_leads_to_no_other_file() {
-        let outer = tempfile::tempdir().unwrap();
-        let root = outer.path().join("campaign");
-        write(outer.path(), &["mine/file", "campaign/runs/notes"]);
-        std::os::unix::fs::symlink("../mine", root.join("link")).unwrap();
-        fs::write(root.join(RECORD), "\"../mine\"\n\"link/file\"\n\"\"\n\".\"\n\"runs").unwrap();
-        assert_eq!(left_after_removal(&root), ["link", "runs/notes"]);
-        assert!(outer.path().join("mine/file").exists());
-    }
 }

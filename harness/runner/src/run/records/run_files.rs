@@ -8,7 +8,11 @@ use record::commands;
 /// The kinds of file that may contain secrets although no program has printed one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Private {
-    /// The programs and files that failed simulated runs have read, and their system calls
+    /// The command lines, variables and configuration files of nodes, and the bug reports that have them
+    Configuration,
+    /// The absolute paths of this machine, and the values of settings that have only one
+    Paths,
+    /// The programs and files that failed simulated runs have read, and their system calls; implies `paths`
     MachineFiles,
     /// Packet captures
     Packets,
@@ -78,10 +82,11 @@ fn is_half_written(name: &str) -> bool {
 
 /// The kind of the file with the path `name` in the folder of a run. `None` if no run writes such a file.
 pub fn kind(name: &Path) -> Option<RunFile> {
+    let name = super::own_files::usual_name(name);
     let parts = Vec::from_iter(name.iter().map(|part| part.to_str().unwrap_or_default()));
     Some(match parts[..] {
         [name] if PRINTED.contains(&name) => RunFile::Printed,
-        ["nodes", _, "log" | systems::start_script::FILE]
+        ["nodes", _, "log"]
         | ["assertions", _, "sdk.jsonl"]
         | ["workloads", _, "workload.json" | "model.jq"] => RunFile::Printed,
         ["assertions", name] if name.ends_with(".jsonl") => RunFile::Printed,
@@ -92,6 +97,8 @@ pub fn kind(name: &Path) -> Option<RunFile> {
         [super::KEPT_FILES | tracer::CALLS | "variables.json"] => {
             RunFile::Private(Private::MachineFiles)
         }
+        ["nodes", _, systems::start_script::FILE] => RunFile::Private(Private::Configuration),
+        [super::machine_paths::FILE] => RunFile::Private(Private::Paths),
         [tracer::events::PACKETS] => RunFile::Private(Private::Packets),
         ["nodes", _, "data" | "tmp" | "disk" | "backing"] => RunFile::Private(Private::NodeData),
         [name] if INTERNAL.contains(&name) || is_half_written(name) => RunFile::Internal,

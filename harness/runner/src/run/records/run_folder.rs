@@ -14,11 +14,14 @@ pub struct RunFolderError {
     source: io::Error,
 }
 
-/// Points the link `latest` in the folder `root` to the folder of a run. A user's file there is renamed.
+/// Points the link `latest` in the folder `root` to the folder of a run. A user's file with that name stays.
 pub fn link_latest(root: &Path, run: &Path) -> anyhow::Result<()> {
     let link = root.join("latest");
     if link.symlink_metadata().is_ok_and(|found| !found.is_symlink()) {
-        super::own_files::move_aside(&link)?;
+        anyhow::bail!(
+            "{} is not Breakwater's link, so it does not lead to this run",
+            link.display()
+        );
     }
     Ok(report::files::link_latest(root, run)?)
 }

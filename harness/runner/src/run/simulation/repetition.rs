@@ -98,15 +98,14 @@ pub(super) fn read(run: &Path) -> Option<WorldFile> {
     serde_json::from_slice(&std::fs::read(run.join(WORLD)).ok()?).ok()
 }
 
-/// Copies the `world.json` of `run` to the folder `copy`, without its hashes and its list of the machine's
-/// files. A damaged file is left out, because it may contain hashes.
-pub fn copy_without_hashes(run: &Path, copy: &Path) -> anyhow::Result<()> {
-    let Some(mut world) = read(run) else { return Ok(()) };
+/// The text of the `world.json` of `run`, without its hashes and its list of the machine's files. `None` for a
+/// damaged file, which may contain hashes.
+pub fn without_hashes(run: &Path) -> Option<String> {
+    let mut world = read(run)?;
     world.files = HostFiles::default();
     world.ended.fingerprint.code.clear();
     world.ended.hash = 0;
-    std::fs::create_dir_all(copy)?;
-    Ok(files::write_json(&copy.join(WORLD), &world)?)
+    files::json_text(WORLD.as_ref(), &world).ok()
 }
 
 /// Identifies the build of the harness that made a run by its bytes, because a version number stays the same over many

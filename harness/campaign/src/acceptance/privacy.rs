@@ -1,0 +1,51 @@
+//! Keeps private values out of accepted findings, because their file is committed and campaigns store a copy.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use runner::failure::FaultsAndSettings;
+use runner::run::records::machine_paths::MachinePaths;
+
+use super::{Accepted, Entry};
+use crate::executor::redaction::Redactor;
+use crate::explain::kept_test;
+
+impl Entry {
+    /// Removes the folders of `paths` and the values of constant settings from a new entry. A wildcard takes the
+    /// place of a folder in the message of a crash.
+    pub fn without_private_values(mut self, paths: &MachinePaths) -> anyhow::Result<Entry> {
+        for adapter_file in &paths.adapter_files {
+            self.drop_constant_settings(&systems::constant_settings_in(adapter_file.as_ref()));
+        }
+        let redactor = Redactor::new(paths)?;
+        self.title = redactor.text(&self.title);
+        self.match_any_folder(&redactor);
+        self.scenario.iter_mut().for_each(|it| kept_test::hide_folders(it, &redactor));
+        Ok(self)
+    }
+
+    /// Removes the conditions that are among the `constant` settings, given as `NAME=VALUE`.
+    pub(super) fn drop_constant_settings(&mut self, constant: &BTreeSet<String>) {
+        let names = self
+            .settings
+            .intersection(constant)
+            .map(|it| FaultsAndSettings::name_of(it).to_owned());
+        self.constant_settings.extend(Vec::from_iter(names));
+        self.settings.retain(|it| !self.constant_settings.contains(FaultsAndSettings::name_of(it)));
+    }
+
+    pub(super) fn match_any_folder(&mut self, redactor: &Redactor) {
+        for signature in self.failures.iter_mut().chain(&mut self.consequences) {
+            *signature = redactor.signature(signature);
+        }
+    }
+}
+
+impl Accepted {
+    /// Lets the entries match runs of this adapter file, although the entries name its constant settings.
+    pub fn for_adapter_file(mut self, path: Option<&Path>) -> Accepted {
+        let constant = path.map(systems::constant_settings_in).unwrap_or_default();
+        self.entries.iter_mut().for_each(|entry| entry.drop_constant_settings(&constant));
+        self
+    }
+}
