@@ -107,6 +107,7 @@ impl Origin {
     }
 
     /// Fails if this node has founded a second cluster.
+    #[cfg(any(test, feature = "rocksdb"))]
     pub(crate) fn check(&self) -> Result<(), SecondCluster> {
         if *self.age.borrow() == Age::Second { Err(self.error()) } else { Ok(()) }
     }
