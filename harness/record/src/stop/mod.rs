@@ -192,7 +192,8 @@ fn say(text: &str) {
 
 fn now_ms() -> u64 {
     let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+    // The C library would read the time stamp counter, which is a segmentation fault in the tracer's process.
     // SAFETY: the call is async-signal-safe, and fills `time`.
-    unsafe { libc::clock_gettime(libc::CLOCK_MONOTONIC, &raw mut time) };
+    unsafe { libc::syscall(libc::SYS_clock_gettime, libc::CLOCK_MONOTONIC, &raw mut time) };
     time.tv_sec.cast_unsigned() * 1_000 + time.tv_nsec.cast_unsigned() / 1_000_000
 }

@@ -117,8 +117,10 @@ const TABLE: &[Row] = &[
     row("run_awaits_the_recovery", "MINE --time-limit=2s --recovery-limit=10m --step='500ms for 300ms: kill n1'", AFTER_LOAD)
         .on("stays-down").reports(2, STOPPED_EARLY),
     row("run_settles", "MINE --time-limit=1s --settle=10m", AFTER_LOAD).reports(2, STOPPED_EARLY),
+    row("run_repeats_final_reads", "MINE --keys=3 --time-limit=2s --recovery-limit=10m --step='500ms for 300ms: kill n1'", AFTER_LOAD)
+        .on("hides-first-key").reports(2, STOPPED_EARLY),
     row("run_checks", "MINE --workload=own --time-limit=1s", Holds("test -e results/latest/facts.json")).after(ENDLESS_MODEL),
-    row("run_is_simulated", "MINE --world=sealed --time-limit=1h --quiet", LOAD).needs(&[Python, Simulation]),
+    row("run_is_simulated", "MINE --world=sealed --time-limit=1h", LOAD).needs(&[Python, Simulation]).reports(2, STOPPED_EARLY),
     row("runs", "MINE --runs=3 --time-limit=10m", LOAD).reports(2, "1 run: 0 valid, 0 invalid, 1 unknown"),
     row("suite_reads_earlier_nights", "suite n.toml", Reads(RECORD)).after(SUITE),
     row("suite_searches_in_process", "suite n.toml --jobs=1", Says("first, the in-process search"))

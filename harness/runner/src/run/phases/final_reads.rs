@@ -35,8 +35,8 @@ pub(super) struct Unread {
     pub(super) failures: Vec<Failure>,
 }
 
-/// Executes the final operations on a cluster that has recovered. Without a limit they are repeated only a few times,
-/// and give no failure.
+/// Executes the final operations on a cluster that has recovered. Without a limit, or after the user has stopped the
+/// run, they are repeated only a few times, and give no failure.
 pub(super) async fn read(
     dispatcher: &mut Dispatcher,
     parts: &[Part],
@@ -46,7 +46,8 @@ pub(super) async fn read(
     let planned = dispatcher.final_operations();
     let all = run(dispatcher, planned, parts, nodes, limit.unwrap_or_default()).await?;
     let checks = all.iter().zip(parts).map(|(reads, part)| part.labelled(reads.check())).collect();
-    let missing = all.iter().flat_map(|reads| reads.missing.values()).filter(|_| limit.is_some());
+    let had_limit = limit.is_some() && !record::stop::is_by_user();
+    let missing = all.iter().flat_map(|reads| reads.missing.values()).filter(|_| had_limit);
     let by_signature =
         missing.map(MissingRead::failure).rev().map(|failure| (failure.signature.clone(), failure));
     Ok(Unread { checks, failures: BTreeMap::from_iter(by_signature).into_values().collect() })
@@ -90,7 +91,8 @@ async fn run(
     let least = nodes.max(REPETITIONS_MIN);
     for repetition in 1..=least + missing(&all) + limit.div_duration_f64(PAUSE) as usize {
         let missing_before = missing(&all);
-        if missing_before == 0 || repetition > least && now(dispatcher) >= deadline {
+        let is_over = now(dispatcher) >= deadline || record::stop::is_by_user();
+        if missing_before == 0 || repetition > least && is_over {
             break;
         }
         let renewed = all.iter().any(|reads| reads.is_own).then(|| dispatcher.final_operations());

@@ -399,6 +399,7 @@ pub async fn run_recorded_phases(
                 let unread =
                     final_reads::read(&mut dispatcher, &options.parts, addresses.len(), limit)
                         .await;
+                facts.interrupted |= record::stop::is_by_user();
                 unread.map(|unread| {
                     recovery.failures.extend(unread.failures);
                     recovery.note(&mut facts);
