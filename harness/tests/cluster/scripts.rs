@@ -224,6 +224,7 @@ fn check_in_repository(commands: &str) {
     command.arg("-euxc").arg(format!("mkdir work; cd work{REPOSITORY}{commands}"));
     command.current_dir(dir.path()).env_clear().env("HOME", dir.path());
     command.env("PATH", std::env::var_os("PATH").unwrap_or_default());
+    command.env("HARNESS", env!("CARGO_BIN_EXE_harness"));
     command.env("CI_SCRIPTS", concat!(env!("CARGO_MANIFEST_DIR"), "/../.ci"));
     dir.start_command(command).wait().assert_code(0);
 }

@@ -5,10 +5,10 @@ use std::path::Path;
 
 use runner::failure::FaultsAndSettings;
 use runner::run::records::machine_paths::MachinePaths;
+use runner::scenario::{PATHS, Scenario};
 
 use super::{Accepted, Entry};
 use crate::executor::redaction::Redactor;
-use crate::explain::kept_test;
 
 impl Entry {
     /// Removes the folders of `paths` and the values of constant settings from a new entry. A wildcard takes the
@@ -20,7 +20,11 @@ impl Entry {
         let redactor = Redactor::new(paths)?;
         self.title = redactor.text(&self.title);
         self.match_any_folder(&redactor);
-        self.scenario.iter_mut().for_each(|it| kept_test::hide_folders(it, &redactor));
+        if let Some(Scenario { options, .. }) = &mut self.scenario {
+            for name in PATHS {
+                options.get(name).into_iter().for_each(|it| options.set(name, redactor.text(&it)));
+            }
+        }
         Ok(self)
     }
 

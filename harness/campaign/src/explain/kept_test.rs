@@ -16,21 +16,18 @@ use runner::run::prepare::near;
 use runner::run::spec::DEFAULT_SYSTEM;
 use runner::run::{RunSpec, detection};
 use runner::scenario::{
-    BegunStep, Identity, Scenario, ScenarioError, Step, time_in_steps, triggered_at,
+    BegunStep, Identity, PATHS, Scenario, ScenarioError, Step, time_in_steps, triggered_at,
 };
 use runner::usage::BadUsage;
 
 use crate::acceptance::EntrySignatures;
 use crate::acceptance::{Accepted, AcceptedFile};
-use crate::executor::redaction::Redactor;
 use crate::grouping;
 use crate::stored::symptoms;
 
 /// The options that a kept scenario lists even if they have their default values, for the reader's
 /// sake.
 const ALWAYS_KEPT: [&str; 5] = ["nodes", "rate", "seed", "time-limit", "workload"];
-/// The options of a scenario whose value is a path.
-const PATHS: [&str; 3] = ["adapter", "programs", "upgrade-to"];
 
 /// A regression test: a finding, and the scenario that reproduces it.
 pub struct KeptTest {
@@ -221,15 +218,6 @@ pub fn make_relative(scenario: &mut Scenario, project: &Path) {
         if let Some(below) = path.as_deref().and_then(|path| path.strip_prefix(project).ok()) {
             let shown = Path::new(if name == "adapter" { "" } else { "." }).join(below);
             scenario.options.set(name, shown.display().to_string());
-        }
-    }
-}
-
-/// Replaces the folders in the paths of `scenario` that `redactor` knows.
-pub(crate) fn hide_folders(scenario: &mut Scenario, redactor: &Redactor) {
-    for name in PATHS {
-        if let Some(path) = scenario.options.get(name) {
-            scenario.options.set(name, redactor.text(&path));
         }
     }
 }

@@ -33,7 +33,7 @@ pub use begun::{BegunStep, time_in_steps};
 pub use file::{Scenario, ScenarioError};
 pub use identity::{Damage, Identity, Rate, Symptom};
 pub(crate) use options::{INTERNAL, RETIRED};
-pub use options::{LIMIT, table_arguments};
+pub use options::{LIMIT, PATHS, table_arguments};
 pub use options::{Options, of_run};
 pub use order::{possible, sort, with_steps_before};
 pub use plan::{Setting, StepError, check_first_step, planned, steps};

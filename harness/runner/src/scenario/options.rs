@@ -18,6 +18,9 @@ const IN_STEPS: [&str; 3] = ["ending", "near", "step"];
 /// An option that stored runs may have, and that is ignored: a simulated run repeats with its own build only.
 pub(crate) const RETIRED: &str = "earlier-release";
 
+/// The options whose value is a path.
+pub const PATHS: [&str; 3] = ["adapter", "programs", "upgrade-to"];
+
 pub const LIMIT: &str = "limit";
 /// Options that may be repeated, so that their value in a file may be a list.
 const LISTS: [&str; 2] = [LIMIT, "step"];

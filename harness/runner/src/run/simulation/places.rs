@@ -5,7 +5,7 @@ use std::path::{Component, Path, PathBuf};
 use platform::own_process::own_binary;
 use tracer::FixedPlaces;
 
-use crate::scenario::Options;
+use crate::scenario::{Options, PATHS};
 
 /// The folders with the libraries of the machine.
 const LIBRARY_FOLDERS: [&str; 2] = ["/lib", "/usr/"];
@@ -66,7 +66,7 @@ pub(super) fn folders_inside(places: &FixedPlaces, folders: &str) -> String {
 
 /// Gives the options of a run the paths that their files have in the simulation.
 pub(super) fn move_inside(places: &FixedPlaces, options: &mut Options) {
-    for name in ["adapter", "programs", "upgrade-to"] {
+    for name in PATHS {
         if let Some(path) = options.get(name) {
             options.set(name, simulated_path(places, path.as_ref()).display().to_string());
         }
