@@ -104,7 +104,11 @@ pub fn run(args: &AcceptArgs) -> anyhow::Result<Tally> {
     let mut paths = MachinePaths::of_command();
     let origin = given.origin.canonicalize()?;
     origin.ancestors().for_each(|folder| paths.join(MachinePaths::read(folder)));
-    paths.add_options(&given.spec(None)?.recorded());
+    let spec = given.spec(None)?;
+    paths.add_options(&spec.recorded());
+    if let Some(file) = spec.adapter.as_deref().filter(|it| it.starts_with(systems::HIDDEN)) {
+        Subject::from_file(file, &origin)?;
+    }
     let runs = ChildRuns::prepare()?;
     // It is removed afterwards, so its name must be one that nobody else has chosen.
     let name = format!("accept-{:016x}", rand::random::<u64>());

@@ -100,6 +100,24 @@ pub fn run(argv: &[String], timeout: Duration) -> io::Result<Finished> {
 
 /// Like `run`, but keeps up to `bytes_max` bytes of stdout.
 pub fn run_keeping(argv: &[String], timeout: Duration, bytes_max: usize) -> io::Result<Finished> {
+    execute(argv, timeout, bytes_max, &|| false)
+}
+
+/// Like `run`, but kills the program and its children once `is_cancelled` returns true.
+pub fn run_until(
+    argv: &[String],
+    timeout: Duration,
+    is_cancelled: &dyn Fn() -> bool,
+) -> io::Result<Finished> {
+    execute(argv, timeout, OUTPUT_BYTES_MAX, is_cancelled)
+}
+
+fn execute(
+    argv: &[String],
+    timeout: Duration,
+    bytes_max: usize,
+    is_cancelled: &dyn Fn() -> bool,
+) -> io::Result<Finished> {
     let [program, arguments @ ..] = argv else {
         return Err(io::Error::new(io::ErrorKind::InvalidInput, "the command is empty"));
     };
@@ -109,7 +127,7 @@ pub fn run_keeping(argv: &[String], timeout: Duration, bytes_max: usize) -> io::
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()?;
-    let _helper = crate::stop::Helper::new(&child);
+    let helper = crate::stop::Helper::new(&child);
     let mut stdout = Output::new(child.stdout.take(), bytes_max);
     let mut stderr = Output::new(child.stderr.take(), OUTPUT_BYTES_MAX);
     let deadline = Instant::now() + timeout;
@@ -117,6 +135,12 @@ pub fn run_keeping(argv: &[String], timeout: Duration, bytes_max: usize) -> io::
         if let Some(status) = child.try_wait()? {
             let status = status.code();
             return Ok(Finished { status, stdout: stdout.finish(), stderr: stderr.finish() });
+        }
+        if is_cancelled() {
+            helper.kill();
+            child.kill()?;
+            child.wait()?;
+            return Err(io::ErrorKind::Interrupted.into());
         }
         if Instant::now() >= deadline {
             child.kill()?;

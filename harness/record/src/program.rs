@@ -103,6 +103,17 @@ fn is_test_program(path: &OsStr) -> bool {
     })
 }
 
+/// The first word of a user's command, as a message may name it. Messages are published with the results, and a
+/// user may have put a whole command line or a variable in place of the program: `./db --password x`, `TOKEN=x`.
+pub fn shown(program: &str) -> String {
+    match program.find(|sign: char| sign.is_whitespace() || sign == '=') {
+        Some(end) if !Path::new(program).exists() => {
+            format!("{}…", &program[..program.ceil_char_boundary(end + 1)])
+        }
+        _ => program.to_owned(),
+    }
+}
+
 /// Quotes an argument for a shell. Bytes that are not UTF-8, which only a path can have, are lost.
 pub fn quoted(argument: &OsStr) -> String {
     let text = argument.to_string_lossy();
@@ -147,6 +158,14 @@ mod tests {
         assert_eq!(for_any_checkout("bw --seed 1").as_deref(), Some("bw --seed 1"));
         assert_eq!(for_any_checkout("bw --scenario=a.toml"), None);
         assert_eq!(for_any_checkout("bw --programs /opt/db"), None);
+    }
+
+    #[test]
+    fn a_message_names_no_argument_that_stands_in_place_of_a_program() {
+        assert_eq!(
+            ["./db --password x", "TOKEN=x", "./db"].map(shown),
+            ["./db …", "TOKEN=…", "./db"]
+        );
     }
 
     #[test]

@@ -64,8 +64,7 @@ fn a_late_release() {
     project.write("s.toml", suite);
     let link = "known bug “Old”: https://example.org/2";
     project.expect(1, "suite s.toml --seed 1 --explain-budget 0s", &[link]);
-    let report =
-        fs::read_to_string(night(&project.dir, "s", "findings/1.md").join("findings/1.md"));
+    let report = fs::read_to_string(night(&project.dir, "s", "private/1.md").join("private/1.md"));
     let report = report.expect("the finding has its text");
     for part in [
         "<https://example.org/2>",

@@ -14,6 +14,11 @@ pub(crate) fn tests() -> Vec<Test> {
         Test::quick("low_disk::a_run_is_refused", needs, a_run_is_refused),
         Test::ci("low_disk::a_missed_recovery_is_unknown", needs, a_missed_recovery_is_unknown),
         Test::ci("low_disk::a_continued_suite_is_unknown", needs, a_continued_suite_is_unknown),
+        Test::ci(
+            "low_disk::a_refused_allocation_is_unknown",
+            needs,
+            a_refused_allocation_is_unknown,
+        ),
         Test::ci("low_disk::a_control_counts_too", needs, a_control_counts_too),
     ]
 }
@@ -59,9 +64,20 @@ fn a_missed_recovery_is_unknown() {
     }
 }
 
+/// The allocation takes no space, so the disk never looks too full.
+fn a_refused_allocation_is_unknown() {
+    let script = format!(
+        "sed -i 's/^    with open(path, .a+.) as log:/&\\n        is_restarted and os.posix_fallocate(log.fileno(), 0, 1 << 30)/' flawed.py
+         {RUN} --time-limit=2s --recovery-limit=1s --step='1s for 300ms: kill n1'"
+    );
+    let ended = on_a_small_disk("correct", &script);
+    ended.assert_code(2);
+    assert!(ended.stdout.contains(TOO_FULL), "{ended:?}");
+}
+
 /// The run of the suite's only case is valid.
 fn a_control_counts_too() {
-    let script = "sed -i 's/4s/1s/' n.toml; \"$0\" suite n.toml &
+    let script = "sed -i \"s/'4s'/'1s', without-operations = 'cas'/\" n.toml; \"$0\" suite n.toml &
         until test -e results/n/*/runs/control-*/latest/nodes; do kill -0 $!; sleep 0.01; done
         fallocate -l 20M results/filler
         until test -e results/n/*/runs/control-*/latest/disk-was-too-full; do kill -0 $!; sleep 0.01; done

@@ -70,7 +70,8 @@ grep -q 'An exact replay on another machine needs' results/n/*/summary.md
 exits 1 ./harness suite nightly
 "$CHECKOUT/.ci/nightly" export
 "$CHECKOUT/.ci/history" save
-./harness export
+# An export must not depend on the present adapter file.
+mv mine.toml moved.toml; ./harness export; mv moved.toml mine.toml
 export ADAPTER="$PWD/mine.toml" BUDGET=1m WORLD=sealed GITHUB_STEP_SUMMARY="$PWD/summary"
 GITHUB_OUTPUT=output exits 1 "$CHECKOUT/.github/actions/hunt/run" hunt
 grep -q exported=true output
@@ -116,6 +117,7 @@ exits 1 ./harness report "$run"
 test "$(grep -l made-up-note $edited | xargs)" = "$edited"
 ./harness export "$search" --out=continued
 test -e continued/findings/1.md; test -z "$(secrets continued)"
+exits 254 ./harness shrink "$run" --output flawed.py
 exits 254 ./harness check "$run" --evidence "$run/history.jsonl"
 
 exits 1 ./harness suite nightly

@@ -40,11 +40,19 @@ async fn refuses_a_peer(server: &Server) {
     eventually("the node is called", async || (refusals() > before + 1).then_some(())).await;
 }
 
+/// Waits until a new node has the cluster's state. A read does not show that, because the node may forward it.
+async fn knows_node_1(cluster: &Cluster, node: u64) {
+    let mut client = cluster.client(node);
+    let knows = async || client.status().await.ok()?.voters.contains(&1).then_some(());
+    eventually("the node knows the first voter", knows).await;
+}
+
 /// A cluster of two with the key `key`. The other node is down, and `lost` runs alone without data.
 async fn after_the_loss_of(lost: u64) -> Cluster {
     let mut cluster = grown(2, "key").await;
     cluster.client(2).put("known to both", "v").await.unwrap();
     has(&cluster, 2, "known to both").await;
+    knows_node_1(&cluster, 2).await;
     cluster.stop(1).await;
     cluster.stop(2).await;
     cluster.wipe(lost);
@@ -141,7 +149,7 @@ async fn the_process_of_a_second_cluster_exits() {
     let add = AddMember { node: 2, address: cluster.address(2), stay_learner: false };
     cluster.client(1).change_members(0, MemberChange::Add(add)).await.unwrap();
     cluster.client(1).put("key", "v").await.unwrap();
-    has(&cluster, 2, "key").await;
+    knows_node_1(&cluster, 2).await;
     cluster.stop(1).await;
     cluster.stop(2).await;
     let addresses = [cluster.address(1)];

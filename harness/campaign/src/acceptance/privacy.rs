@@ -14,9 +14,7 @@ impl Entry {
     /// Removes the folders of `paths` and the values of constant settings from a new entry. A wildcard takes the
     /// place of a folder in the message of a crash.
     pub fn without_private_values(mut self, paths: &MachinePaths) -> anyhow::Result<Entry> {
-        for adapter_file in &paths.adapter_files {
-            self.drop_constant_settings(&systems::constant_settings_in(adapter_file.as_ref()));
-        }
+        self.drop_constant_settings(&paths.settings);
         let redactor = Redactor::new(paths)?;
         self.title = redactor.text(&self.title);
         self.match_any_folder(&redactor);
@@ -48,7 +46,7 @@ impl Entry {
 impl Accepted {
     /// Lets the entries match runs of this adapter file, although the entries name its constant settings.
     pub fn for_adapter_file(mut self, path: Option<&Path>) -> Accepted {
-        let constant = path.map(systems::constant_settings_in).unwrap_or_default();
+        let constant = path.map(systems::settings_in).unwrap_or_default().constant;
         self.entries.iter_mut().for_each(|entry| entry.drop_constant_settings(&constant));
         self
     }

@@ -3,16 +3,12 @@
 use std::path::Path;
 
 use runner::run::command_line;
+use runner::run::records::machine_paths::{FETCH_COMMAND, FETCHED_RESULTS};
 use runner::run::spec::DEFAULT_SYSTEM;
 use serde::{Deserialize, Serialize};
 
 use super::{Evaluation, ItemKind};
 use crate::grouping::Finding;
-
-/// The environment variable with a shell command that downloads the job's program and results.
-const FETCH_COMMAND: &str = "BREAKWATER_FETCH_COMMAND";
-/// The environment variable with the folder in which [`FETCH_COMMAND`] puts the content of `--out`.
-const FETCHED_RESULTS: &str = "BREAKWATER_FETCHED_RESULTS";
 
 /// What the environment of a CI job says about the job. All fields are `None` outside of CI.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]

@@ -38,6 +38,9 @@ pub fn timestamp_now() -> String {
 struct Created {
     /// When the campaign's folder was created, in UTC and RFC 3339.
     time: String,
+    /// The version of Breakwater. Version 0.4.0 did not record it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    version: Option<String>,
 }
 
 /// The parsed name of a campaign folder. `2026-11-22.2` is the second campaign of that day.
@@ -140,7 +143,10 @@ impl CampaignFolders {
                     created.with_context(|| format!("cannot create {}", campaign.path.display()))?
                 }
             }
-            files::write_json(&campaign.path.join(CREATED), &Created { time })?;
+            files::write_json(
+                &campaign.path.join(CREATED),
+                &Created { time, version: Some(runner::host::version()) },
+            )?;
             own_files::adopt_campaign(&campaign.path)?;
             let mut paths = MachinePaths::of_command();
             paths.add(self.root.parent().unwrap_or(&self.root));
@@ -179,7 +185,7 @@ impl CampaignFolder {
     pub fn creation_order(&self) -> CreationOrder {
         let name = DatedName::parse(self.name());
         let text = fs::read(self.path.join(CREATED)).unwrap_or_default();
-        let recorded = serde_json::from_slice(&text).ok().map(|Created { time }| time);
+        let recorded = serde_json::from_slice(&text).ok().map(|Created { time, .. }| time);
         CreationOrder { time: recorded.or(name.map(|name| name.date.to_string())), name }
     }
 }

@@ -68,8 +68,9 @@ pub(crate) fn through_scenario(spec: &RunSpec, about: String, out: &Path) -> io:
     let created = own_files::delete_recorded_files(out)
         .and_then(|()| own_files::create(out, &[scenario::FILE]));
     created.map_err(io_error)?;
-    let path = out.join(scenario::FILE);
-    spec.to_scenario(about).write(&path).map_err(io::Error::other)?;
+    let text = spec.to_scenario(about).text();
+    let path =
+        own_files::write(&out.join(scenario::FILE), text.as_bytes()).map_err(io::Error::other)?;
     let mut from_file = RunSpec::from_scenario(path).map_err(io::Error::other)?;
     from_file.observe.clone_from(&spec.observe);
     from_file.near.clone_from(&spec.near);
@@ -266,8 +267,8 @@ impl<'a, T> Pool<'a, T> {
                 for name in [LATEST, OVERTIME] {
                     remove_file(&out.join(name)).map_err(io::Error::other)?;
                 }
-                let stdout = File::create(out.join(STDOUT))?;
-                let stderr = File::create(out.join(STDERR))?;
+                let stdout = own_files::create_output(&out.join(STDOUT))?;
+                let stderr = own_files::create_output(&out.join(STDERR))?;
                 let overtime = std::path::absolute(out.join(OVERTIME))?;
                 folder = Some(out);
                 self.runs.start(

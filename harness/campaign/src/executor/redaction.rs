@@ -36,7 +36,8 @@ const PATTERN_BYTES_MAX: usize = 256 << 20;
 pub struct Redactor {
     /// Has one group for each replacement.
     pattern: Option<Regex>,
-    replacements: Vec<String>,
+    /// `None` keeps the text.
+    replacements: Vec<Option<String>>,
 }
 
 impl Redactor {
@@ -102,12 +103,16 @@ impl Redactor {
                 let mut groups = groups.iter().skip(1).enumerate();
                 groups.find_map(|(rule, it)| Some((rule, it?.len()))).expect("each rule is a group")
             });
+            let Some(usual) = &self.replacements[rule] else {
+                from = start + length;
+                continue;
+            };
             if is_inside_word(&text[..start], &text[start..start + length]) {
                 from = start + 1;
                 continue;
             }
             result.extend(&text[copied..start]);
-            result.extend(replacement.unwrap_or(&self.replacements[rule]).as_bytes());
+            result.extend(replacement.unwrap_or(usual).as_bytes());
             (copied, from) = (start + length, start + length);
             on_replaced(copied, result.len());
         }
@@ -119,8 +124,9 @@ impl Redactor {
     }
 }
 
-/// Each private text with its replacement, the longest text first.
-fn rules(paths: &MachinePaths) -> Vec<(String, String)> {
+/// Each private text with its replacement, the longest text first. A published text has none, and
+/// precedes an equal private text.
+fn rules(paths: &MachinePaths) -> Vec<(String, Option<String>)> {
     let is_private = |path: &Path| {
         let is_standard = |name| STANDARD_NAMES.split(' ').any(|it| name == it);
         path.is_absolute() && !path.iter().skip(1).all(is_standard)
@@ -143,15 +149,16 @@ fn rules(paths: &MachinePaths) -> Vec<(String, String)> {
         // The signature of a crash has no numbers, and its location no leading slash.
         for text in [without_numbers(&path), path] {
             let relative = Some(&text[1..]).filter(|it| it.contains('/')).map(str::to_owned);
-            rules.extend(relative.into_iter().chain([text]).map(|it| (it, replacement.to_owned())));
+            rules.extend(
+                relative.into_iter().chain([text]).map(|it| (it, Some(replacement.to_owned()))),
+            );
         }
     }
-    for setting in
-        paths.adapter_files.iter().flat_map(|it| systems::constant_settings_in(it.as_ref()))
-    {
+    for setting in &paths.settings {
         let name = setting.split('=').next().unwrap_or_default();
-        rules.insert((setting.clone(), format!("{name}={HIDDEN}")));
+        rules.insert((setting.clone(), Some(format!("{name}={HIDDEN}"))));
     }
+    rules.extend(paths.published.iter().map(|text| (text.clone(), None)));
     let mut rules = Vec::from_iter(rules);
     rules.sort_by_key(|(text, _)| std::cmp::Reverse(text.len()));
     rules

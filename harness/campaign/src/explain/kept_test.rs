@@ -210,14 +210,19 @@ fn read(finding: &Path) -> Result<Scenario, BadUsage> {
 }
 
 /// Makes `scenario` independent of the user's machine: removes the search path, and makes paths
-/// below `project` relative.
+/// relative to `project` if they lie below it or in its git repository.
 pub fn make_relative(scenario: &mut Scenario, project: &Path) {
     scenario.options.unset("search-path");
+    let levels_up = project.ancestors().position(|it| it.join(".git").exists()).unwrap_or(0);
     for name in PATHS {
-        let path = scenario.options.get(name).map(PathBuf::from);
-        if let Some(below) = path.as_deref().and_then(|path| path.strip_prefix(project).ok()) {
-            let shown = Path::new(if name == "adapter" { "" } else { "." }).join(below);
-            scenario.options.set(name, shown.display().to_string());
+        let Some(path) = scenario.options.get(name).map(PathBuf::from) else { continue };
+        let mut above = project.ancestors().take(levels_up + 1).enumerate();
+        if let Some((up, below)) =
+            above.find_map(|(up, it)| Some((up, path.strip_prefix(it).ok()?)))
+        {
+            let start =
+                if up == 0 && name != "adapter" { ".".to_owned() } else { "../".repeat(up) };
+            scenario.options.set(name, Path::new(&start).join(below).display().to_string());
         }
     }
 }

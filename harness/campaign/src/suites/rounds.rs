@@ -31,7 +31,7 @@ fn slot(id: &str, seed: u64) -> String {
 
 fn job(case: &Case, seed: u64) -> Job {
     let adapter_file = case.spec.adapter.as_deref().filter(|_| case.spec.settings.is_some());
-    let constant = adapter_file.into_iter().flat_map(systems::constant_settings_in);
+    let constant = adapter_file.into_iter().flat_map(|it| systems::settings_in(it).constant);
     let id = constant.fold(case.record.id.clone(), |id, setting| id.replace(&setting, ""));
     let mut job = Job::new(&case.record.id, case.spec.clone(), seed, slot(&id, seed));
     // Other runs would lower its throughput, and it would starve them.

@@ -69,6 +69,9 @@ fn check_files(args: &CheckArgs, version: &str) -> anyhow::Result<Tally> {
             output_path::check(option, output, inputs).map_err(anyhow::Error::msg)?;
         }
     }
+    if args.html.is_some() && args.html == args.evidence {
+        return Err(anyhow!("--html and --evidence name the same file"));
+    }
     let mut jobs = Vec::new();
     for file in &args.files {
         jobs.extend(jobs_of(args, file)?.into_iter().map(|job| (file.as_path(), job)));

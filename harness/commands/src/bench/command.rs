@@ -80,10 +80,10 @@ struct Bench<'a> {
 
 /// Measures the store, and reports.
 pub(crate) async fn measure(args: BenchArgs) -> Result<::report::exit_code::Tally, BenchError> {
-    let _reaction = record::stop::react(record::stop::Reaction::WindDown);
-    let stop = Stop::of_process();
     let kinds = Kind::all(&args).into_iter().map(|kind| Ok((kind, kind.version(&args)?)));
     let kinds = kinds.collect::<Result<Vec<_>, SubjectError>>()?;
+    let _reaction = record::stop::react(record::stop::Reaction::WindDown);
+    let stop = Stop::of_process();
     let started = jiff::Timestamp::now();
     let time = started.strftime("%Y%m%dT%H%M%SZ").to_string();
     let store = RunFolder::create(&args.out, GROUP, &time, args.seed)?;

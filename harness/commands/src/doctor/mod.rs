@@ -18,15 +18,18 @@ mod search_hints;
 mod trial;
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::fs::FileType;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context;
 use campaign::executor::controls;
+use campaign::executor::file_tree::entries;
 use clap::{ArgGroup, Args};
 use platform::{PlatformChoice, output};
 use report::checklist::{self as checks, AGREEMENT, CLUSTER, TERMS};
 use report::exit_code::{Exit, Tally};
+use report::recorded_run::DISK_WAS_TOO_FULL;
 use report::words;
 use runner::run::RunSpec;
 use runner::run::phases::control::Observed;
@@ -150,8 +153,7 @@ pub fn run(args: &DoctorArgs) -> anyhow::Result<Tally> {
     }
     checklist.print_optional();
     let (verdict, summary) = match checklist.summary() {
-        // The data of the nodes is still there.
-        (Verdict::Invalid, _) if folder.is_some() && !disk_space::has_room_for(&args.out, 0) => {
+        (Verdict::Invalid, _) if folder.as_deref().is_some_and(was_disk_too_full) => {
             (Verdict::Unknown, format!("no result: {}", report::withdrawal::DISK_TOO_FULL))
         }
         result => result,
@@ -167,6 +169,15 @@ pub fn run(args: &DoctorArgs) -> anyhow::Result<Tally> {
         None => {}
     }
     Ok(verdict.into())
+}
+
+/// Whether the machine's disk was too full for any of the clusters, whose runs lie two levels below `folder`.
+fn was_disk_too_full(folder: &Path) -> bool {
+    let subfolders = |folder: &Path| entries(folder, FileType::is_dir).unwrap_or_default();
+    let mut runs = subfolders(folder).into_iter().flat_map(|group| subfolders(&group));
+    folder.join(DISK_WAS_TOO_FULL).exists()
+        || !disk_space::has_room_for(folder, 0)
+        || runs.any(|run| disk_space::was_refused_space(&run))
 }
 
 fn check_version(
@@ -219,6 +230,8 @@ fn try_clusters(
     let _entered = runtime.enter();
     let _reaction = record::stop::react(record::stop::Reaction::WindDown);
     let stop = Stop::of_process();
+    let mut disk = disk_space::DiskWatch::new(&folder, first.spec.nodes);
+    runtime.spawn(async move { disk.during(std::future::pending::<()>()).await });
     checklist.end_on(stop.clone());
     checklist.capture_stderr(&folder.join("stderr.log"))?;
     let mut trials = Trials { checklist, chosen, folder, stop, seen: Seen::default() };

@@ -156,7 +156,7 @@ impl ActiveFault for Broken {
 
 /// Runs a command to its end. The record names only its program, because arguments may be passwords.
 fn perform(argv: &[String]) -> Observation {
-    let command = argv.first().map_or("", String::as_str);
+    let command = record::program::shown(argv.first().map_or("", String::as_str));
     let finished = short_command::run(argv, LIMIT).map(|finished| {
         finished.stderr.lines().for_each(platform::output::note);
         (finished.status, finished.stdout.chars().take(OUTPUT_MAX).collect::<String>())

@@ -32,7 +32,10 @@ impl Image {
             PlatformError::Unsupported("a node's command needs at least a program".to_owned())
         })?;
         let program = find_program(name).map_err(|error| {
-            PlatformError::os(format!("find the program {}", name.display()), error)
+            PlatformError::os(
+                format!("find the program {}", record::program::shown(&name.to_string_lossy())),
+                error,
+            )
         })?;
         let mut strings = vec![c_string(&shown_name(name))?];
         for argument in &command.argv[1..] {

@@ -24,6 +24,11 @@ impl Helper {
         let pid = child.id().cast_signed();
         Helper(HELPERS.iter().find(|slot| slot.compare_exchange(0, pid, SeqCst, SeqCst).is_ok()))
     }
+
+    /// Kills the child and its descendants.
+    pub fn kill(&self) {
+        kill_each(self.0.into_iter());
+    }
 }
 
 impl Drop for Helper {
@@ -41,10 +46,14 @@ pub fn output(command: &mut Command) -> io::Result<Output> {
 
 /// Kills all helpers. Async-signal-safe.
 pub(super) fn kill_all() {
+    kill_each(HELPERS.iter());
+}
+
+fn kill_each<'a>(slots: impl Iterator<Item = &'a AtomicI32>) {
     // The numbers in the /proc of another pid namespace would stand for other processes here.
     let own = std::process::id().cast_signed();
     let has_own_proc = read_children(format_args!("self/task/{own}"), &mut [0; 1]).is_some();
-    for pid in HELPERS.iter().map(|slot| slot.load(SeqCst)).filter(|pid| *pid > 0) {
+    for pid in slots.map(|slot| slot.load(SeqCst)).filter(|pid| *pid > 0) {
         kill_tree(pid, if has_own_proc { DEPTH_MAX } else { 0 });
     }
 }

@@ -70,7 +70,7 @@ use self::prepare::{upgrade, warnings};
 use self::process::ChosenPlatform;
 use self::process::progress::ProgressPrinter;
 use self::process::stop::Stop;
-use self::records::SETTINGS;
+use self::records::CHOSEN_SETTINGS;
 use self::records::disk_space::{self, DiskWatch};
 use self::records::live_run::LiveRun;
 use self::records::run_folder::RunFolder;
@@ -96,7 +96,7 @@ pub async fn execute_real_run(
     progress.header(&info);
     let mut disk = DiskWatch::new(&run_folder.path(), options.spec.nodes);
     let made = disk.during(start_and_record(&options, &chosen, &run_folder, progress, stop)).await;
-    let was_disk_too_full = disk.look();
+    let was_disk_too_full = disk.last_look();
     let made = made.inspect_err(|_| match was_disk_too_full {
         true => output::note(&format!("warning: {}", report::withdrawal::DISK_TOO_FULL)),
         false => detection::stacks::advice(&run_folder.path(), &options.spec)
@@ -476,7 +476,7 @@ fn run_info(
     let mut settings =
         Vec::from_iter(chosen.map(|it| format!("{}={}", it.name, options.settings.get(it.name))));
     settings.sort();
-    recorded[ADAPTER_FILE][SETTINGS] = settings.join(",").into();
+    recorded[ADAPTER_FILE][CHOSEN_SETTINGS] = settings.join(",").into();
     let remarks = adapter_file.remarks();
     platform_notes.extend(remarks.clone());
     if let Some(legend) = adapter_file.services_text() {

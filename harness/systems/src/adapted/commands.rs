@@ -57,12 +57,18 @@ impl Commands {
         let nodes = Vec::from_iter(self.nodes.lock().keys().copied());
         let owners = Owners::new(self.options.folder.as_deref(), nodes.into_iter(), scope.node());
         let argv = Vec::from_iter(argv.iter().map(|argument| owners.rewrite_tmp_paths(argument)));
-        let program = argv.first().cloned().unwrap_or_default();
+        let program = record::program::shown(argv.first().map_or("", String::as_str));
         let argv = self
             .adapter
             .host_command(argv, self.options.folder.as_deref())
             .map_err(|error| format!("{field}: {error}"))?;
-        let running = tokio::task::spawn_blocking(move || short_command::run(&argv, timeout));
+        // The runtime waits for its threads, so a command that a stopped run has given up would delay the exit.
+        let caller = Arc::new(());
+        let waiting = Arc::downgrade(&caller);
+        let is_given_up = move || waiting.strong_count() == 0 && record::stop::is_by_user();
+        let running = tokio::task::spawn_blocking(move || {
+            short_command::run_until(&argv, timeout, &is_given_up)
+        });
         match running.await.unwrap_or_else(|error| Err(error.into())) {
             Ok(finished) => finished.into_stdout().map_err(|reason| format!("{field} {reason}")),
             Err(error) => Err(format!("{field}: run {program}: {error}")),

@@ -46,6 +46,7 @@ impl Stage {
         match argv.first() {
             Some(program) if self.has_program(program) => Ok(()),
             Some(program) => {
+                let program = record::program::shown(program);
                 Err(Mistake::new(field, format!("the image {image} has no program {program:?}")))
             }
             None => Err(Mistake::new(

@@ -53,7 +53,7 @@ pub use self::maxima::{from_bounded_toml, read_text};
 use self::mistake::Mistake;
 pub use self::own_fault::OwnFault;
 use self::own_workload::{CustomWorkload, WorkloadSection};
-pub use self::private_values::{constant_settings_in, strings_in};
+pub use self::private_values::{settings_in, strings_in};
 pub use self::run_options::{name_in, run_options_in};
 pub use self::sections::{ExternalNodes, HuntRanges, LogRules};
 use self::services::ServiceSection;
@@ -208,6 +208,7 @@ pub(crate) fn leak(text: &str) -> &'static str {
 /// Refuses a program that cannot be executed.
 pub(crate) fn find_program(field: &str, program: &str) -> Result<(), Mistake> {
     platform::find_program(program.as_ref()).map(drop).map_err(|error| {
+        let program = record::program::shown(program);
         Mistake::new(field, format!("there is no program {program} that can be executed: {error}"))
     })
 }

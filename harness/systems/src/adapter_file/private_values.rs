@@ -8,17 +8,28 @@ use serde::de::DeserializeOwned;
 
 use super::sections::Setting;
 
-/// Each setting of this adapter file that has a single value, as `NAME=VALUE`. Empty if the file is faulty.
-pub fn constant_settings_in(path: &Path) -> BTreeSet<String> {
+/// The values of the settings of an adapter file, each as `NAME=VALUE`.
+#[derive(Default)]
+pub struct SettingValues {
+    /// Of the settings that have a single value.
+    pub constant: BTreeSet<String>,
+    /// Of the settings that have several.
+    pub choices: BTreeSet<String>,
+}
+
+/// The settings of this adapter file. Empty if the file is faulty.
+pub fn settings_in(path: &Path) -> SettingValues {
     #[derive(Deserialize)]
     struct File {
         settings: BTreeMap<String, Setting>,
     }
-    let constant = |(name, setting): (String, Setting)| {
-        let first = &setting.values.first()?.text;
-        setting.values.iter().all(|it| it.text == *first).then(|| format!("{name}={first}"))
-    };
-    parse::<File>(path).into_iter().flat_map(|file| file.settings).filter_map(constant).collect()
+    let mut all = SettingValues::default();
+    for (name, setting) in parse::<File>(path).into_iter().flat_map(|file| file.settings) {
+        let values =
+            BTreeSet::from_iter(setting.values.iter().map(|it| format!("{name}={}", it.text)));
+        if values.len() == 1 { &mut all.constant } else { &mut all.choices }.extend(values);
+    }
+    all
 }
 
 /// All strings in this adapter file, some of which name paths. Empty if the file is faulty.

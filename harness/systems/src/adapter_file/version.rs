@@ -42,7 +42,12 @@ impl Adapter {
         if argv.is_empty() {
             return Ok(String::new());
         }
-        let failed = |error| NotInstalled::new(format!("run {}", argv.join(" ")), error);
+        let failed = |error| {
+            NotInstalled::new(
+                format!("run {} of version.command", record::program::shown(&argv[0])),
+                error,
+            )
+        };
         let placed = self.host_command(argv.clone(), None).map_err(failed)?;
         let version = self.version_from(&placed).map_err(failed)?;
         Ok(self.installed_version.get_or_init(|| version).clone())

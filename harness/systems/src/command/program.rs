@@ -279,7 +279,12 @@ impl Program {
             .stdout(Stdio::from(OwnedFd::from(theirs)))
             .stderr(Stdio::piped())
             .spawn()
-            .map_err(|error| io::Error::new(error.kind(), format!("run {program}: {error}")))?;
+            .map_err(|error| {
+                io::Error::new(
+                    error.kind(),
+                    format!("run {}: {error}", record::program::shown(&program)),
+                )
+            })?;
         // The command holds the other end of the socket, which would hide the end of the program.
         drop(command);
         let stderr = child.stderr.take();

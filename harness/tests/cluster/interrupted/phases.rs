@@ -95,7 +95,7 @@ const STOPPED_EARLY: &str = "the run was stopped early";
 const ENDLESS_VERSION: &str =
     r#"echo 'version.command = ["sh", "-c", "touch began; sleep 600; true"]' >>mine.toml"#;
 const ENDLESS_INIT: &str =
-    r#"echo 'cluster.init = ["sh", "-c", "touch began; exit 1"]' >>mine.toml"#;
+    r#"echo 'cluster.init = ["sh", "-c", "touch began; sleep 600; exit 1"]' >>mine.toml"#;
 const ENDLESS_MODEL: &str = r#"echo 'def f: f; f' >m.jq; sed -i '/^ *workloads = /d' mine.toml
     echo 'workload.own = { model = "m.jq", operations = [{ f = "write", value = { unique = true } }, { f = "read" }] }' >>mine.toml"#;
 const SUITE: &str = r#"echo 'reruns = 0

@@ -24,6 +24,8 @@ use crate::{Fingerprint, FixedPlaces, IMAGES, NodeData, Outcome, Setup, WorldErr
 /// Interval at which a request to stop is polled for, in milliseconds.
 const LOOK: u16 = 200;
 
+/// Real time that a world gets to end in order after the user has stopped it.
+const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time that the tracer gets to save the logs after an abort.
 const ABORT_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -36,7 +38,8 @@ struct Failure {
 
 /// Runs a world until its first program has ended. Must be called while the process has one thread.
 ///
-/// A request to stop goes to the first program as SIGINT. A second one aborts the world.
+/// A request to stop goes to the first program as SIGINT. A second one aborts the world, and so does
+/// the end of [`STOP_TIMEOUT`].
 ///
 /// # Errors
 /// Fails if the machine does not allow such a world, or if the world cannot go on.
@@ -143,13 +146,18 @@ fn with_fingerprint(mut outcome: Outcome, places: &FixedPlaces) -> Outcome {
 fn read(mut answer: File, tracer: Pid, meanwhile: &mut dyn FnMut()) -> io::Result<Vec<u8>> {
     let mut text = Vec::new();
     let mut passed_on = 0;
+    let mut stopped: Option<Instant> = None;
     let mut aborted: Option<Instant> = None;
     loop {
         if aborted.is_some_and(|since| since.elapsed() > ABORT_TIMEOUT) {
             let _ = kill(tracer, Signal::SIGKILL);
         }
         meanwhile();
-        if passed_on < stop::requests() {
+        if stop::is_by_user() {
+            stopped.get_or_insert_with(Instant::now);
+        }
+        let is_overdue = stopped.is_some_and(|since| since.elapsed() > STOP_TIMEOUT);
+        if passed_on < stop::requests().max(if is_overdue { 2 } else { 0 }) {
             passed_on += 1;
             let signal = if passed_on == 1 {
                 Signal::SIGINT

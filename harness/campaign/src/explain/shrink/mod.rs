@@ -34,7 +34,7 @@ use runner::run::command_line;
 use runner::run::detection;
 use runner::run::records::own_files;
 use runner::run::simulation::kept_files;
-use runner::scenario::Rate;
+use runner::scenario::{Rate, Scenario};
 use runner::usage::{BadUsage, duration, with_defaults};
 use serde::{Deserialize, Serialize};
 use workloads::plural::format_count;
@@ -43,7 +43,6 @@ use self::candidate_runner::{CandidateRunner, Reproduction, ShrinkLimits, StopRe
 use super::Verbosity;
 use super::candidates::FailureHints;
 use super::rerun::{self, Rerun, RerunOptions};
-use crate::acceptance::AcceptedFile;
 use crate::executor::child_runs::ChildRuns;
 use crate::executor::folder::FolderLock;
 use crate::explain::kept_test::{self, KeptTest};
@@ -271,11 +270,14 @@ pub fn shrink(runs: &ChildRuns, spec: &ShrinkSpec, progress: Verbosity) -> anyho
     let usual_path = spec.run.join("shrunk.toml");
     let output = spec.output.as_ref().filter(|path| !output_path::is_same_file(path, &usual_path));
     if let Some(output) = output {
-        let adapter_file =
-            spec.rerun.adapter.clone().or(rerun::read_original_spec(&spec.run)?.adapter);
-        let accepted = AcceptedFile::default().or_beside(adapter_file.as_deref());
-        let inputs = adapter_file.as_deref().into_iter().chain([&spec.run, accepted.path()]);
-        output_path::check("--output", output, inputs).map_err(BadUsage)?;
+        output_path::check("--output", output, [&*spec.run]).map_err(BadUsage)?;
+        // The run may read any file of the project, so only a scenario is known to be no input.
+        if output.metadata().is_ok_and(|it| it.is_file() && it.len() > 0)
+            && Scenario::read(output).is_err()
+        {
+            let reason = "exists, and is no scenario\nhint: write to another file";
+            return Err(BadUsage(format!("--output {} {reason}", output.display())).into());
+        }
     }
     let accepted = rerun::accepted_findings_for(&spec.run)?;
     let failures = grouping::first_group(&spec.run, &accepted)?

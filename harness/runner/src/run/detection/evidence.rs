@@ -19,7 +19,7 @@ use crate::failure::{
     HARNESS, InconclusiveCheck, InconclusiveKind, RECOVERY, RunConditions, STARVED, Signature,
     is_history_check,
 };
-use crate::run::records::SETTINGS;
+use crate::run::records::{CHOSEN_SETTINGS, SETTINGS};
 use crate::run::spec::unusual::unusual_options;
 use crate::run::{RunSpec, combined, detection};
 
@@ -215,9 +215,10 @@ fn conditions(
     let adapter_file = &info.options[ADAPTER_FILE];
     let begun = faults.iter().filter(|fault| fault.installed_time.is_some());
     let kinds = BTreeSet::from_iter(begun.map(|fault| fault.kind.clone()));
-    // Earlier releases recorded only the settings that were given.
-    let settings =
-        adapter_file[SETTINGS].as_str().or(info.options[SETTINGS].as_str()).unwrap_or_default();
+    // Earlier releases recorded all settings, or only those that were given.
+    let recorded =
+        [&adapter_file[CHOSEN_SETTINGS], &adapter_file[SETTINGS], &info.options[SETTINGS]];
+    let settings = recorded.into_iter().find_map(|it| it.as_str()).unwrap_or_default();
     let settings = settings.split(',').map(str::trim).filter(|setting| !setting.is_empty());
     let options = RunSpec::from_run(run).map(|spec| unusual_options(&spec)).unwrap_or_default();
     let operations = results.iter().flat_map(|results| &results.operations);

@@ -47,6 +47,12 @@ impl Subject {
 
     fn read(system: &str, given: &Path, out: &Path) -> Result<Subject, BadUsage> {
         let shown = given.display();
+        if given.starts_with(systems::HIDDEN) {
+            return Err(BadUsage(format!(
+                "the folder of the adapter file {shown} was left out for privacy\n\
+                 hint: pass --adapter FILE, or write the path into the scenario or the accepted entry"
+            )));
+        }
         let path = bundled::resolve_adapter_path(given, out)
             .map_err(|error| BadUsage(format!("cannot write {shown}: {error}")))?;
         let adapter_file = Adapter::read(&path).map_err(|error| BadUsage(error.to_string()))?;

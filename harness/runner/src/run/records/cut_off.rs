@@ -24,6 +24,7 @@ use crate::run::logs::agreement::{self, NodeLog};
 use crate::run::logs::crashes;
 use crate::run::logs::expected_errors::Expected;
 use crate::run::prepare::subject::Subject;
+use crate::run::records::disk_space;
 
 /// The file with the [`NodeNotes`] of each node, by its number. A complete run deletes it.
 pub(in crate::run) const NOTES: &str = "node-notes.json";
@@ -43,9 +44,11 @@ pub(in crate::run) struct NodeNotes {
 
 /// Reads the run in `folder`. If the run was cut off, its facts get the failures of its nodes.
 pub fn read(folder: &Path) -> Result<RecordedRun, anyhow::Error> {
+    let failures = (!folder.join("facts.json").exists() && folder.join("run.json").exists())
+        .then(|| examine_nodes(folder));
     let mut run = RecordedRun::read(folder)?;
-    if !folder.join("facts.json").exists() {
-        run.facts.node_findings = sentences(&examine_nodes(folder)?);
+    if let Some(failures) = failures {
+        run.facts.node_findings = sentences(&failures?);
     }
     Ok(run)
 }
@@ -56,9 +59,10 @@ pub fn examine_nodes(folder: &Path) -> anyhow::Result<Vec<Failure>> {
     if let Ok(failures) = serde_json::from_slice(&stored) {
         return Ok(failures);
     }
-    let mut failures = find_failures(folder)?;
-    // The nodes share their disk with the results, so a full disk may have cut the run and its notes off.
-    failures.retain(|failure| !failure.sentence().contains("No space left on device"));
+    let failures = find_failures(folder)?;
+    if disk_space::was_refused_space(folder) {
+        fs::File::create(folder.join(recorded_run::DISK_WAS_TOO_FULL))?;
+    }
     crashes::write_of_nodes(folder, &failures)?;
     Ok(failures)
 }

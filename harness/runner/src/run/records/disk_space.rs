@@ -9,8 +9,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use nemesis::FaultClass;
+use nix::errno::Errno;
 use nix::sys::statvfs::statvfs;
-use report::recorded_run::DISK_WAS_TOO_FULL;
+use record::FaultRecord;
+use report::log_lines;
+use report::recorded_run::{self, DISK_WAS_TOO_FULL};
 
 /// The bytes that must stay free beside an empty cluster. The built-in store keeps a reserve of 32 MiB, and other
 /// systems preallocate files of up to 100 MB.
@@ -18,6 +22,8 @@ const FREE_MIN: u64 = 128 << 20;
 /// A node may need the size of its data again for a compaction or a snapshot. The built-in store adds at most this
 /// many bytes to its reserve for that.
 const COPY_MAX: u64 = 2 << 30;
+/// A node that lacks space although this many bytes are free is at fault itself.
+const ALLOCATION_MAX: u64 = 16 << 30;
 /// The number of files that must still fit.
 const FILES_MIN: u64 = 256;
 /// The interval at which a run looks at the disk.
@@ -65,6 +71,22 @@ pub fn refuse_if_too_full(folder: &Path) -> io::Result<()> {
     Err(io::Error::new(io::ErrorKind::StorageFull, reason))
 }
 
+/// Whether a node of the run in the folder `run` has logged ENOSPC, although no fault can have caused that error.
+pub fn was_refused_space(run: &Path) -> bool {
+    let may_refuse = |fault: &FaultRecord| {
+        matches!(
+            FaultClass::of(&fault.kind),
+            Some(FaultClass::DiskFull | FaultClass::DiskError | FaultClass::Command)
+        )
+    };
+    let error = Errno::ENOSPC.desc().to_lowercase();
+    let nodes = std::fs::read_dir(run.join("nodes")).into_iter().flatten().flatten();
+    let mut lines = nodes.flat_map(|node| log_lines::all(&node.path().join("log")));
+    free_bytes(run) < ALLOCATION_MAX
+        && !recorded_run::faults(run).unwrap_or_default().iter().any(may_refuse)
+        && lines.any(|line| line.text.to_lowercase().contains(&error))
+}
+
 /// Applies the rule during one run.
 #[derive(Debug)]
 pub struct DiskWatch {
@@ -91,6 +113,13 @@ impl DiskWatch {
         self.note(free_bytes(&self.run))
     }
 
+    /// Like [`DiskWatch::look`], once the nodes have ended. A node that was refused a large allocation has used no
+    /// space, so only its log shows that the disk was too full for it.
+    pub fn last_look(&mut self) -> bool {
+        self.was_too_full |= was_refused_space(&self.run);
+        self.look()
+    }
+
     fn note(&mut self, free: u64) -> bool {
         // The nodes' folders cannot be measured, because their disks may be under a fault.
         let per_node = self.free_at_start.saturating_sub(free) / self.nodes;
@@ -104,7 +133,7 @@ impl DiskWatch {
     }
 
     /// Looks at the disk until `work` has ended.
-    pub(in crate::run) async fn during<T>(&mut self, work: impl Future<Output = T>) -> T {
+    pub async fn during<T>(&mut self, work: impl Future<Output = T>) -> T {
         let look = async {
             loop {
                 self.look();

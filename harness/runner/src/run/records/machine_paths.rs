@@ -1,5 +1,7 @@
-//! The file `paths.json` of a run or campaign: the folders of this machine that its other files may name. An
-//! export replaces these folders, wherever and whenever it is made.
+//! The file `paths.json` of a run or campaign: the folders of this machine and the constant settings that its
+//! other files may name. An export replaces them, wherever and whenever it is made.
+
+mod unrecorded;
 
 use std::collections::BTreeSet;
 use std::env;
@@ -11,6 +13,10 @@ use serde::{Deserialize, Serialize};
 use super::own_files;
 
 pub const FILE: &str = "paths.json";
+/// The environment variable with a shell command that downloads a CI job's program and results.
+pub const FETCH_COMMAND: &str = "BREAKWATER_FETCH_COMMAND";
+/// The environment variable with the folder in which [`FETCH_COMMAND`] puts the content of `--out`.
+pub const FETCHED_RESULTS: &str = "BREAKWATER_FETCHED_RESULTS";
 
 /// Absolute paths, as text. A path that is not UTF-8 has the form in which Breakwater prints it.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -23,6 +29,10 @@ pub struct MachinePaths {
     pub adapter_files: BTreeSet<String>,
     /// All other folders.
     pub folders: BTreeSet<String>,
+    /// The settings of the adapter files that have a single value, as `NAME=VALUE`.
+    pub settings: BTreeSet<String>,
+    /// The commands and paths that a CI job has given for the readers of its results. They stay as they are.
+    pub published: BTreeSet<String>,
 }
 
 impl MachinePaths {
@@ -30,6 +40,11 @@ impl MachinePaths {
     pub fn of_command() -> MachinePaths {
         let mut paths = MachinePaths::of_environment();
         env::args_os().skip(1).for_each(|word| paths.add_all(&word.to_string_lossy(), "=:"));
+        let variable = |name| env::var(name).ok().filter(|value| !value.is_empty());
+        if variable(FETCH_COMMAND).is_some() {
+            let names = [FETCH_COMMAND, FETCHED_RESULTS, record::program::VARIABLE];
+            paths.published.extend(names.into_iter().filter_map(variable));
+        }
         paths
     }
 
@@ -55,14 +70,11 @@ impl MachinePaths {
         paths
     }
 
-    /// The recorded paths of the run or campaign in `folder`. A run of version 0.4.0 has only its options.
+    /// The recorded paths of the run or campaign in `folder`.
     pub fn read(folder: &Path) -> MachinePaths {
         let recorded = std::fs::read(folder.join(FILE)).ok();
-        recorded.and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_else(|| {
-            let mut paths = MachinePaths::default();
-            report::recorded_run::info(folder).iter().for_each(|it| paths.add_options(&it.options));
-            paths
-        })
+        let recorded = recorded.and_then(|bytes| serde_json::from_slice(&bytes).ok());
+        recorded.unwrap_or_else(|| unrecorded::read(folder))
     }
 
     /// Adds the paths to the record in `folder`.
@@ -76,6 +88,8 @@ impl MachinePaths {
         self.executables.extend(other.executables);
         self.adapter_files.extend(other.adapter_files);
         self.folders.extend(other.folders);
+        self.settings.extend(other.settings);
+        self.published.extend(other.published);
     }
 
     /// Adds a folder, or the folder of a file, also as it is spelt without symbolic links.
@@ -86,10 +100,11 @@ impl MachinePaths {
         }
     }
 
-    /// Adds an adapter file, and each existing path that it names.
+    /// Adds an adapter file, its constant settings, and each existing path that it names.
     fn add_adapter_file(&mut self, path: &Path) {
         self.add(if path.exists() { path } else { path.parent().unwrap_or(path) });
         self.adapter_files.extend(std::path::absolute(path).as_deref().map(text));
+        self.settings.extend(systems::settings_in(path).constant);
         for string in systems::strings_in(path) {
             self.add_all(&string, "");
             self.add_all(&string, " \t\n\"'=:,;()");
@@ -108,7 +123,10 @@ impl MachinePaths {
 
     /// Adds each existing absolute path among the parts of `list`.
     fn add_all(&mut self, list: &str, separators: &str) {
-        let parts = list.split(|sign| separators.contains(sign)).map(Path::new);
+        let parts = list.split(|sign| separators.contains(sign));
+        // A short option may be joined to its value, as in `-I/opt/include`.
+        let parts = parts
+            .map(|it| Path::new(it.strip_prefix('-').and_then(|it| it.get(1..)).unwrap_or(it)));
         // An output may not exist yet.
         let existing = parts
             .filter(|it| it.is_absolute())

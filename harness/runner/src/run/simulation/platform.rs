@@ -128,7 +128,10 @@ impl ProcessControl for SimulatedPlatform {
             Ok(path) if path.starts_with("/proc/self") => own_process::own_binary(),
             Ok(path) => path,
             Err(error) => {
-                return Err(unsupported(format!("cannot find {}: {error}", name.display())));
+                return Err(unsupported(format!(
+                    "cannot find {}: {error}",
+                    record::program::shown(&name.to_string_lossy())
+                )));
             }
         };
         let arguments = command.argv.iter().map(|argument| argument.clone().into_string());

@@ -208,7 +208,8 @@ fn config(path: &Path) -> Result<String, String> {
         reader,
         &Vec::from_iter(files.iter().map(String::as_str).chain(["config", "--format=json"])),
     );
-    output.map_err(|reason| format!("`{} config` {reason}", reader.join(" ")))
+    // The reason may quote a variable, and a shard publishes the first line of its error.
+    output.map_err(|reason| format!("`{} config` failed:\n{reason}", reader.join(" ")))
 }
 
 impl Adapter {

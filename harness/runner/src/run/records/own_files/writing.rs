@@ -2,7 +2,7 @@
 //! stays, and the new one is written beside it: `findings/1.new.md`, then `findings/1.new2.md`.
 
 use std::collections::BTreeSet;
-use std::fs;
+use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -63,6 +63,15 @@ pub fn check_unchanged(path: &Path) -> Result<(), BadUsage> {
     )))
 }
 
+/// Creates an empty file for the output of a child process at the listed `path`, or beside the user's file there.
+pub fn create_output(path: &Path) -> io::Result<File> {
+    let free = first_free(&mut versions(path), None, Unrecorded::Breakwater)?;
+    if free != path {
+        super::add_to_enclosing(&free).map_err(io::Error::other)?;
+    }
+    File::create(free)
+}
+
 /// Moves a finished file from `source` to `path`, or beside the user's file there.
 pub fn move_in(source: &Path, path: &Path) -> io::Result<()> {
     let checksum = Checksum::of_path(source).ok_or(io::ErrorKind::NotFound)?;
@@ -96,8 +105,7 @@ fn write_as(path: &Path, bytes: &[u8], unrecorded: Unrecorded) -> Result<PathBuf
 /// Chooses the first version of `path` that is not the user's, and records that it will have this content.
 fn reserve(path: &Path, checksum: Checksum, unrecorded: Unrecorded) -> io::Result<PathBuf> {
     let mut later = versions(path);
-    let free = later.find(|it| !is_users(it, Some(checksum), unrecorded));
-    let free = free.ok_or_else(|| io::Error::other("you have too many files with that name"))?;
+    let free = first_free(&mut later, Some(checksum), unrecorded)?;
     if let Some(OwnFile { owner, name }) = enclosing_record(&free)? {
         changes::adopt(&owner)?;
         if !Contents::read(&owner).has(&name, checksum) {
@@ -113,6 +121,15 @@ fn reserve(path: &Path, checksum: Checksum, unrecorded: Unrecorded) -> io::Resul
         output::note(&format!("warning: {path} has your changes, so the new version is {free}"));
     }
     Ok(free)
+}
+
+fn first_free(
+    versions: &mut impl Iterator<Item = PathBuf>,
+    new: Option<Checksum>,
+    unrecorded: Unrecorded,
+) -> io::Result<PathBuf> {
+    let free = versions.find(|it| !is_users(it, new, unrecorded));
+    free.ok_or_else(|| io::Error::other("you have too many files with that name"))
 }
 
 /// `path`, and then the names beside it.
