@@ -247,7 +247,7 @@ fn a_hangup_heals_the_faults() {
     let mark = dir.path().join("in-force");
     witness::eventually("the fault is in force", || mark.exists());
     kill(running.pid(), Signal::SIGHUP).expect("it runs");
-    running.await_stderr("stopping: healing faults");
+    running.await_stderr("stopping: the results so far follow");
     // The shell of a closed terminal sends it again. The run may have ended meanwhile.
     let _ = kill(running.pid(), Signal::SIGHUP);
     let ended = running.wait();

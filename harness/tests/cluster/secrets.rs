@@ -94,7 +94,7 @@ run=$(find breakwater-results -name history.jsonl | head -n 1)
 exits 1 ./harness replay "${run%/*}" >replayed
 grep -q 'history.jsonl  the same' replayed
 echo mine >breakwater-results/notes
-GITHUB_OUTPUT=second exits 1 "$CHECKOUT/.github/actions/hunt/run" hunt 2>said
+GITHUB_OUTPUT=second BUDGET=0s exits 2 "$CHECKOUT/.github/actions/hunt/run" hunt 2>said
 grep -q 'starting from the search' said
 test -e breakwater-results/notes; test ! -e second
 

@@ -148,6 +148,8 @@ const TABLE: &[Row] = &[
     row("watch", "watch h.jsonl --model=register", Reads("h.jsonl")).needs(&[]).reports(2, "interrupted"),
     row("convert", "convert h.jsonl", Reads("h.jsonl")).needs(&[]),
     row("report", "report a", Reads("a/run.json")).needs(&[]),
+    row("export", "export a", Reads("a/run.json")).needs(&[]),
+    row("verify", "verify e.json h.jsonl", Reads("e.json")).needs(&[]),
     row("compare", "compare results/n/20260101T000000Z results/n/20260101T000000Z", Reads(RECORD)).needs(&[]),
     row("merge", "merge results", Reads("results/n/20260101T000000Z/shard.json")).needs(&[]),
     row("site", "site", Reads(RECORD)).needs(&[]),
