@@ -22,6 +22,7 @@ use runner::run::World;
 use runner::run::prepare::moved;
 use runner::run::prepare::subject::Subject;
 use runner::run::process::relative_paths;
+use runner::run::records::own_files;
 use runner::scenario::{Identity, Rate, Scenario};
 use runner::usage::{BadUsage, duration};
 use runner::user_file;
@@ -177,7 +178,7 @@ fn measure(runs: &ChildRuns, seeds: &SeedSweep<'_>, file: &Path) -> anyhow::Resu
         ));
     };
     tally.add(Exit::Invalid);
-    user_file::edit(file, || {
+    own_files::edit(file, || {
         let scenario = Scenario::read(file)?;
         let old = scenario.finding.unwrap_or_default();
         let new = Identity { rate: Some(repeated.rate), ..old.clone() };

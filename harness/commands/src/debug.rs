@@ -2,6 +2,7 @@
 
 use std::ffi::OsString;
 use std::fs;
+use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -68,6 +69,21 @@ fn place(text: &str) -> Result<Place, String> {
     }
 }
 
+/// Refuses to replace a file other than an earlier core, because the run may read any file of the project.
+fn check_core_path(core: &Path, run: &Path) -> Result<(), BadUsage> {
+    report::output_path::check("--core", core, [run]).map_err(BadUsage)?;
+    // The start of an ELF header, whose type at offset 16 is 4 in a core file.
+    let mut header = Vec::new();
+    if core.is_file() {
+        let _ = fs::File::open(core).and_then(|file| file.take(18).read_to_end(&mut header));
+    }
+    if header.is_empty() || header.starts_with(b"\x7fELF") && header.get(16..) == Some(&[4, 0]) {
+        return Ok(());
+    }
+    let reason = "exists, and is no core file\nhint: write to another file";
+    Err(BadUsage(format!("--core {} {reason}", core.display())))
+}
+
 /// Must be called while the process has one thread.
 pub fn run(args: &DebugArgs) -> anyhow::Result<Tally> {
     let info = recorded_run::info(&args.run)?;
@@ -83,8 +99,7 @@ pub fn run(args: &DebugArgs) -> anyhow::Result<Tally> {
     let again = rerun::read_original_spec(&args.run)?;
     repetition::warn_of_changes(&args.run, again.adapter.as_deref());
     if let Some(core) = &args.core {
-        let inputs = again.adapter.as_deref().into_iter().chain([&*args.run]);
-        report::output_path::check("--core", core, inputs).map_err(BadUsage)?;
+        check_core_path(core, &args.run)?;
     }
     let places = repetition::places_now(&args.run, again.adapter.as_deref()).unwrap_or_default();
     let out = args.run.join("debug");

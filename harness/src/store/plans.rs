@@ -177,7 +177,7 @@ impl KeptPlan {
         };
         tally.add(Exit::Invalid);
         found.measure(threads(args.jobs), Some(args.budget));
-        user_file::edit(&self.origin, || {
+        own_files::edit(&self.origin, || {
             let text = std::fs::read_to_string(&self.origin)
                 .or_else(|_| systems::read_text(&self.origin))?;
             user_file::update_table(&text, |root| Some(root), [&self.plan, &found.plan])

@@ -17,7 +17,9 @@ impl Entry {
         self.drop_constant_settings(&paths.settings);
         let redactor = Redactor::new(paths)?;
         self.title = redactor.text(&self.title);
-        self.match_any_folder(&redactor);
+        for signature in self.failures.iter_mut().chain(&mut self.consequences) {
+            *signature = redactor.signature(signature);
+        }
         if let Some(Scenario { options, .. }) = &mut self.scenario {
             for name in PATHS {
                 options.get(name).into_iter().for_each(|it| options.set(name, redactor.text(&it)));
@@ -34,12 +36,6 @@ impl Entry {
             .map(|it| FaultsAndSettings::name_of(it).to_owned());
         self.constant_settings.extend(Vec::from_iter(names));
         self.settings.retain(|it| !self.constant_settings.contains(FaultsAndSettings::name_of(it)));
-    }
-
-    pub(super) fn match_any_folder(&mut self, redactor: &Redactor) {
-        for signature in self.failures.iter_mut().chain(&mut self.consequences) {
-            *signature = redactor.signature(signature);
-        }
     }
 }
 

@@ -3,11 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use runner::run::records::machine_paths::MachinePaths;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{Accepted, Entry, Label};
-use crate::executor::redaction::Redactor;
 
 /// An [`Entry`] with the properties that the user's file does not spell out.
 #[derive(Serialize, Deserialize)]
@@ -67,10 +65,7 @@ impl Accepted {
     /// Replaces the user's entries with those of `file`, so that a deleted entry accepts nothing any more.
     pub(crate) fn replace_with(&mut self, file: &Accepted) {
         let mut entries = file.entries.clone();
-        // The shards may be exports, in which a crash no longer has the folder that its entry names.
-        let redactor = Redactor::new(&MachinePaths::of_command()).unwrap_or_default();
         for entry in &mut entries {
-            entry.match_any_folder(&redactor);
             // Only the shards have read the adapter file.
             if let Some(stored) = self.entries.iter().find(|it| it.label() == entry.label()) {
                 entry.constant_settings.clone_from(&stored.constant_settings);

@@ -1,20 +1,17 @@
 //! Compares a campaign with earlier campaigns, to mark its failures as new or ongoing and to list the
 //! failures that are gone. The comparison has no effect on the exit code.
 
-use std::cell::LazyCell;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use platform::short_command;
 use report::exit_code::Exit;
 use runner::failure::FaultsAndSettings;
-use runner::run::records::machine_paths::MachinePaths;
 use serde::{Deserialize, Serialize};
 
 use super::{
     Campaign, CampaignFacts, CaseCounts, Evaluation, FailureAge, Item, ItemKind, Note, Novelty,
 };
-use crate::executor::redaction::Redactor;
 use crate::grouping::Finding;
 use crate::outcome::FailureId;
 
@@ -98,14 +95,7 @@ impl Campaign {
         let earlier = Vec::from_iter(
             earlier.take(COMPARED_MAX).map(|(name, it)| ComparedCampaign::new(name, it)),
         );
-        let mut own = ComparedCampaign::new(name, self);
-        // An earlier campaign may be an export, in which a crash no longer names a folder.
-        let redactor =
-            LazyCell::new(|| Redactor::new(&MachinePaths::of_command()).unwrap_or_default());
-        own.evaluation
-            .findings
-            .iter_mut()
-            .for_each(|it| it.profile.widen(|it| redactor.signature(it)));
+        let own = ComparedCampaign::new(name, self);
         let ages = own
             .evaluation
             .findings

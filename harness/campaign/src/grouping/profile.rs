@@ -77,13 +77,6 @@ impl Profile {
         self.needs = triggers.into_iter().flatten().find(|needs| self.always_had(needs));
     }
 
-    /// Adds the `general` form of each failure, so that the profile also matches the failures of that form.
-    pub(crate) fn widen(&mut self, general: impl Fn(&Signature) -> Signature) {
-        for failures in [&mut self.primaries, &mut self.failures] {
-            failures.extend(Vec::from_iter(failures.iter().map(&general)));
-        }
-    }
-
     /// Whether every run had the faults of `needs`, or stronger faults that include them.
     pub(super) fn always_had(&self, needs: &FaultsAndSettings) -> bool {
         self.fault_sets.iter().all(|faults| {

@@ -128,7 +128,12 @@ pub fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
     state.campaign.request.expected = expected;
     let folder = existing.map_or_else(|| home.create().map(|night| night.path), Ok)?;
     let _lock = lock.map_or_else(|| FolderLock::take(&folder), Ok)?;
-    MachinePaths::of_campaign(subject.adapter.as_deref()).record(&folder)?;
+    let mut paths = MachinePaths::of_campaign(subject.adapter.as_deref());
+    // The state has the findings and test cases of the search from which it started.
+    if let Some(origin) = &state.origin {
+        paths.join(MachinePaths::read(&earlier.campaign(&origin.name).path));
+    }
+    paths.record(&folder)?;
     // From here on a search can be continued, whenever it is killed.
     if state.campaign.journal.runs.is_empty() {
         state.write_unfinished(&folder)?;

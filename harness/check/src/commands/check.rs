@@ -69,7 +69,12 @@ fn check_files(args: &CheckArgs, version: &str) -> anyhow::Result<Tally> {
             output_path::check(option, output, inputs).map_err(anyhow::Error::msg)?;
         }
     }
-    if args.html.is_some() && args.html == args.evidence {
+    let [html, evidence] =
+        [&args.html, &args.evidence].map(|it| std::path::absolute(it.as_ref()?).ok());
+    if html
+        .zip(evidence)
+        .is_some_and(|(one, other)| one == other || output_path::is_same_file(&one, &other))
+    {
         return Err(anyhow!("--html and --evidence name the same file"));
     }
     let mut jobs = Vec::new();

@@ -104,10 +104,11 @@ impl Signature {
 
     /// Whether `self`, taken as a pattern, matches the failure `seen`. This is the only definition
     /// of "the same failure": all fields must be equal, except that `self` may omit its check and
-    /// its workload, and may contain the wildcard [`ANY`].
+    /// its workload, and may contain the wildcard [`ANY`]. Either may come from an export.
     pub fn matches_failure(&self, seen: &Signature) -> bool {
         let fits = |own: &Option<String>, seen: &Option<String>| {
-            matches(own.as_deref().unwrap_or_default(), seen.as_deref().unwrap_or_default())
+            let [own, seen] = [own, seen].map(|it| it.as_deref().unwrap_or_default());
+            matches(own, seen) || is_export_of(own, seen) || is_export_of(seen, own)
         };
         let is_operation = |it: &Signature| matches!(it.asked.as_deref(), Some("read" | "write"));
         // A read and a write that fail with the same answer count as equal. Which of the two a
@@ -346,6 +347,22 @@ fn matches(pattern: &str, text: &str) -> bool {
         .is_some()
 }
 
+/// Whether `exported` is `text` after an export has hidden its folders: `./` stands for the absolute path of the
+/// working directory, and `.../` for any other folder.
+fn is_export_of(exported: &str, text: &str) -> bool {
+    if !exported.contains("./") || exported.contains(ANY) {
+        return false;
+    }
+    let is_in_path = |sign: char| sign.is_alphanumeric() || "./_-#".contains(sign);
+    let pattern =
+        exported.split_inclusive(|sign| !is_in_path(sign)).map(|word| match word.split_once('/') {
+            Some((".", rest)) => format!("/{ANY}/{rest}"),
+            Some((systems::HIDDEN, rest)) => format!("{ANY}/{rest}"),
+            _ => word.to_owned(),
+        });
+    matches(&String::from_iter(pattern), text)
+}
+
 /// Replaces each number, address, timestamp or list of them in `text` with `#`, because they differ
 /// between runs. For example, `page 17 is lost` becomes `page # is lost`.
 pub fn without_numbers(text: &str) -> String {
@@ -389,6 +406,23 @@ impl Signature {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_crash_matches_its_exported_form() {
+        let crash =
+            |path| Signature::example(&format!("check = 'crash', message = 'no {path} here'"));
+        for (one, other, is_same) in [
+            ("./conf/a", "/ci/db/conf/a", true),
+            (".../a", "/opt/db/a", true),
+            (".../a", "./a", true),
+            ("./conf/a", "/ci/db/conf/b", false),
+            ("./a", "./snap/a", false),
+            ("/ci/a", "/opt/a", false),
+        ] {
+            assert_eq!(crash(one).matches_failure(&crash(other)), is_same, "{one} {other}");
+            assert_eq!(crash(other).matches_failure(&crash(one)), is_same, "{other} {one}");
+        }
+    }
 
     #[test]
     fn only_numbers_leave_a_message() {

@@ -30,8 +30,8 @@ use report::file_record::{self, Checksum, exists as has_record, names as read};
 pub use self::changes::{record_contents, split_changed};
 use self::released::of_released_campaign;
 pub use self::writing::{
-    check_unchanged, create_output, move_in, remove_file, usual_name, write, write_json, write_new,
-    write_state,
+    check_unchanged, create_output, edit, move_in, remove_file, usual_name, write, write_json,
+    write_new, write_state,
 };
 use super::run_files;
 

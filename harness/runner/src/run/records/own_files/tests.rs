@@ -94,6 +94,19 @@ fn a_file_that_the_user_has_added_or_changed_is_not_replaced_moved_or_removed() 
 }
 
 #[test]
+fn an_edit_by_a_command_does_not_change_the_owner_of_a_file() {
+    let root = tempfile::tempdir().unwrap();
+    adopt_campaign(root.path()).unwrap();
+    let files =
+        ["own.toml", "changed.toml"].map(|name| write(&root.path().join(name), b"").unwrap());
+    fs::write(&files[1], "mine").unwrap();
+    for file in &files {
+        edit(file, || Ok("rate = 1".to_owned())).unwrap();
+    }
+    assert_eq!(left_after_removal(root.path()), [RECORD, "changed.toml"]);
+}
+
+#[test]
 fn files_that_stay_in_a_removed_run_also_outlive_its_campaign() {
     let root = tempfile::tempdir().unwrap();
     adopt_campaign(root.path()).unwrap();

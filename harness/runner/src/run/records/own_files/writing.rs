@@ -15,6 +15,7 @@ use serde::Serialize;
 use super::changes::{self, Contents};
 use super::{OwnFile, enclosing_record};
 use crate::usage::BadUsage;
+use crate::user_file;
 
 /// Marks a file that stands beside the user's.
 const NEW: &str = "new";
@@ -61,6 +62,18 @@ pub fn check_unchanged(path: &Path) -> Result<(), BadUsage> {
          hint: undo the change, or start anew: `suite --fresh`, or `hunt` without --continue",
         path.display()
     )))
+}
+
+/// Edits a file on the user's request, as [`user_file::edit`] does. An unchanged file among the results stays
+/// Breakwater's.
+pub fn edit(path: &Path, change: impl FnOnce() -> anyhow::Result<String>) -> anyhow::Result<()> {
+    user_file::edit(path, || {
+        let text = change()?;
+        if path.exists() && !is_users(path, None, Unrecorded::User) {
+            reserve(path, Checksum::of(text.as_bytes()), Unrecorded::User)?;
+        }
+        Ok(text)
+    })
 }
 
 /// Creates an empty file for the output of a child process at the listed `path`, or beside the user's file there.
