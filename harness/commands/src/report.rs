@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use platform::output;
 use report::exit_code::Tally;
 use runner::run::detection;
-use runner::run::records::cut_off;
+use runner::run::records::{cut_off, own_files};
 
 /// Options of `report`.
 #[derive(Debug, clap::Args)]
@@ -17,6 +17,7 @@ pub struct ReportArgs {
 pub fn run(ReportArgs { run: folder }: &ReportArgs) -> anyhow::Result<Tally> {
     let run = cut_off::read(folder)?;
     let judged = runner::run::judge_recorded(folder, &run)?;
+    own_files::record_run(folder);
     if let Some(line) = run.truncated {
         output::note(&format!("history.jsonl: line {line} is truncated and was left out"));
     }

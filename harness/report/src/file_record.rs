@@ -77,6 +77,21 @@ struct ChecksumLine {
     checksum: Checksum,
 }
 
+/// The start and the end of a comment with a checksum, for a file that lies in no folder with a record.
+pub type Comment = [&'static str; 2];
+pub const HTML: Comment = ["<!-- checksum ", " -->\n"];
+pub const TOML: Comment = ["# checksum ", "\n"];
+
+/// `text` with a last line that has its checksum.
+pub fn with_checksum(text: &str, [start, end]: Comment) -> String {
+    format!("{text}{start}{}{end}", Checksum::of(text.as_bytes()))
+}
+
+/// Whether `text` is still as [`with_checksum`] has returned it. `None` if it has no checksum.
+pub fn is_intact(text: &str, comment: Comment) -> Option<bool> {
+    Some(with_checksum(text.rsplit_once(comment[0])?.0, comment) == text)
+}
+
 pub fn exists(folder: &Path) -> bool {
     folder.join(RECORD).is_file()
 }

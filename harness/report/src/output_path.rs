@@ -4,7 +4,8 @@ use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use crate::file_record;
+use crate::file_record::{self, TOML};
+use crate::files::{self, WriteError};
 
 /// The files that commands read from a folder of results which has no record of its files.
 const IN_FOLDERS: [&str; 8] = [
@@ -52,6 +53,37 @@ pub fn check<'a>(
         "{option} {} would overwrite {what}\nhint: write to another file",
         output.display()
     ))
+}
+
+/// Refuses the `output` of `option` if it has any content but the unchanged TOML of [`write_toml`]. Users edit
+/// scenarios, and a run may read any file of its project.
+pub fn check_toml(option: &str, output: &Path) -> Result<(), String> {
+    let is_intact = || file_record::is_intact(&std::fs::read_to_string(output).ok()?, TOML);
+    if output.metadata().is_ok_and(|it| it.is_file() && it.len() > 0) && is_intact() != Some(true) {
+        return Err(format!(
+            "{option} {} would overwrite a file that you have written or changed\nhint: delete it, or write to another file",
+            output.display()
+        ));
+    }
+    Ok(())
+}
+
+pub fn write_toml(output: &Path, text: &str) -> Result<(), WriteError> {
+    files::write_atomically(output, file_record::with_checksum(text, TOML).as_bytes())
+}
+
+#[cfg(test)]
+#[test]
+fn a_scenario_is_replaced_only_while_it_is_unchanged() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("small.toml");
+    write_toml(&path, "rate = 1\n").unwrap();
+    assert_eq!(check_toml("--output", &path), Ok(()));
+    for text in [std::fs::read_to_string(&path).unwrap().replace("= 1", "= 2"), "rate = 1\n".into()]
+    {
+        std::fs::write(&path, text).unwrap();
+        assert!(check_toml("--output", &path).is_err());
+    }
 }
 
 #[cfg(test)]

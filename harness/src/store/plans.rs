@@ -19,7 +19,7 @@ use commands::confirm::{self, ConfirmArgs, line};
 use platform::output;
 use replica_test::{Attempt, Found, Plan, in_parallel};
 use report::exit_code::{Exit, Tally};
-use report::{files, output_path};
+use report::output_path;
 use runner::failure::{ANY, Evidence, FaultEffects, Signature};
 use runner::run::records::own_files;
 use runner::run::spec::DEFAULT_SYSTEM;
@@ -73,13 +73,14 @@ impl KeptPlan {
         refuse("--adapter", spec.rerun.adapter.is_some())?;
         if let Some(output) = &spec.output {
             output_path::check("--output", output, [&*self.origin]).map_err(BadUsage)?;
+            output_path::check_toml("--output", output).map_err(BadUsage)?;
         }
         let Some(mut found) = self.plan.attempt().violation() else { return Ok(no_failure()) };
         found.shrink(Instant::now() + spec.budget);
         found.measure(threads(spec.rerun.jobs), None);
         let text = found.plan.to_toml();
         let path = match &spec.output {
-            Some(path) => files::write_atomically(path, text.as_bytes()).map(|()| path.clone()),
+            Some(path) => output_path::write_toml(path, &text).map(|()| path.clone()),
             None => {
                 own_files::write_new(&self.origin.with_extension("shrunk.toml"), text.as_bytes())
             }

@@ -11,8 +11,7 @@ use super::{Accepted, Entry};
 use crate::executor::redaction::Redactor;
 
 impl Entry {
-    /// Removes the folders of `paths` and the values of constant settings from a new entry. A wildcard takes the
-    /// place of a folder in the message of a crash.
+    /// Removes the folders of `paths` and the values of constant settings from a new entry.
     pub fn without_private_values(mut self, paths: &MachinePaths) -> anyhow::Result<Entry> {
         self.drop_constant_settings(&paths.settings);
         let redactor = Redactor::new(paths)?;

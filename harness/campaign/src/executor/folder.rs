@@ -29,6 +29,10 @@ pub(crate) const JUNIT: &str = "junit.xml";
 /// same time.
 const ATTEMPTS_MAX: u16 = 100;
 
+/// Number of earlier campaigns whose findings a new one may quote. It compares itself with the last few of its own system,
+/// and campaigns of other systems may lie between those.
+const QUOTED_MAX: usize = 30;
+
 /// The current time in the format of records: UTC, RFC 3339, whole seconds.
 pub fn timestamp_now() -> String {
     jiff::Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string()
@@ -150,6 +154,8 @@ impl CampaignFolders {
             own_files::adopt_campaign(&campaign.path)?;
             let mut paths = MachinePaths::of_command();
             paths.add(self.root.parent().unwrap_or(&self.root));
+            let earlier = self.all().into_iter().filter(|it| it.path != campaign.path);
+            earlier.take(QUOTED_MAX).for_each(|it| paths.inherit(&it.path));
             paths.record(&campaign.path)?;
             return Ok(campaign);
         }

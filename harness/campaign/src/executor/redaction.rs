@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use regex::bytes::{Regex, RegexBuilder};
-use runner::failure::{ANY, Signature, without_numbers};
+use runner::failure::{Signature, without_numbers};
 use runner::run::records::machine_paths::MachinePaths;
 use systems::HIDDEN;
 
@@ -28,6 +28,8 @@ const ESCAPE: &str =
     r"&#?[[:alnum:]]+;|(?:%[[:xdigit:]]{2}|\\+x[[:xdigit:]]{2}|\\+u[[:xdigit:]]{4}){1,4}|'\\+''";
 /// Maximum number of characters of a name within which a cut is recognised.
 const CUT_MAX: usize = 200;
+/// Maximum length of a field of a signature, in bytes.
+const FIELD_MAX: usize = 4096;
 /// Maximum size of the compiled pattern.
 const PATTERN_BYTES_MAX: usize = 256 << 20;
 
@@ -71,14 +73,14 @@ impl Redactor {
         text: &'a [u8],
         on_replaced: impl FnMut(usize, usize),
     ) -> Cow<'a, [u8]> {
-        self.replace(text, None, on_replaced)
+        self.replace(text, false, on_replaced)
     }
 
-    /// `signature` with a wildcard in place of each private text, so that it matches on every machine.
+    /// `signature` without folders, so that it matches on every machine. A path that is a private folder as a
+    /// whole keeps its last name, because nothing else would tell the crash from others.
     pub fn signature(&self, signature: &Signature) -> Signature {
         let general = |text: &String| {
-            String::from_utf8_lossy(&self.replace(text.as_bytes(), Some(ANY), |_, _| {}))
-                .into_owned()
+            String::from_utf8_lossy(&self.replace(text.as_bytes(), true, |_, _| {})).into_owned()
         };
         let [message, location] =
             [&signature.message, &signature.location].map(|it| it.as_ref().map(general));
@@ -88,7 +90,7 @@ impl Redactor {
     fn replace<'a>(
         &self,
         text: &'a [u8],
-        replacement: Option<&str>,
+        is_signature: bool,
         mut on_replaced: impl FnMut(usize, usize),
     ) -> Cow<'a, [u8]> {
         let Some(pattern) = &self.pattern else { return Cow::Borrowed(text) };
@@ -112,7 +114,17 @@ impl Redactor {
                 continue;
             }
             result.extend(&text[copied..start]);
-            result.extend(replacement.unwrap_or(usual).as_bytes());
+            // A program prints `./` too, so a signature must mark the working directory like other folders.
+            let is_hidden = usual == "." && (is_signature || is_in_signature(&text[..start]));
+            result.extend(if is_hidden { HIDDEN } else { usual }.as_bytes());
+            if is_signature
+                && (is_hidden || usual == HIDDEN)
+                && text.get(start + length) != Some(&b'/')
+            {
+                let folder = &text[start..start + length];
+                result
+                    .extend(&folder[folder.iter().rposition(|it| *it == b'/').unwrap_or(length)..]);
+            }
             (copied, from) = (start + length, start + length);
             on_replaced(copied, result.len());
         }
@@ -134,8 +146,12 @@ fn rules(paths: &MachinePaths) -> Vec<(String, Option<String>)> {
     let working = Vec::from_iter(paths.working.iter().map(Path::new).filter(|it| is_private(it)));
     let is_outside =
         |path: &&Path| is_private(path) && !working.iter().any(|it| path.starts_with(it));
-    let folders =
-        paths.folders.iter().chain(&paths.working).flat_map(|it| Path::new(it).ancestors());
+    let folders = paths
+        .folders
+        .iter()
+        .chain(&paths.working)
+        .chain(&paths.earlier)
+        .flat_map(|it| Path::new(it).ancestors());
     let executables =
         paths.executables.iter().map(Path::new).filter(is_outside).filter_map(|path| {
             let name = path.file_name()?.to_str()?;
@@ -184,6 +200,16 @@ fn spellings(text: &str) -> String {
     start + &cuttable.iter().rfold(fixed.concat(), |after, sign| format!("(?:{sign}{after}|…)"))
 }
 
+/// Whether the text that follows `before` is in the message or location of a signature. Records and scenarios have
+/// each field on a line of its own.
+fn is_in_signature(before: &[u8]) -> bool {
+    let line = before[before.len().saturating_sub(FIELD_MAX)..].rsplit(|it| *it == b'\n').next();
+    let line = line.unwrap_or_default().trim_ascii_start();
+    ["\"message\": ", "\"location\": ", "message = ", "location = "]
+        .iter()
+        .any(|it| line.starts_with(it.as_bytes()))
+}
+
 /// Whether the text `found` only continues the text `before` it, as `/code` does in `</code>` and in `src/code`.
 /// A longer absolute path is no accident, as in `-I/opt/db`.
 fn is_inside_word(before: &[u8], found: &[u8]) -> bool {
@@ -224,13 +250,15 @@ mod tests {
                 r"a\n.../x file://.../y <code>src/code</code>",
             ),
             ("no '/home/ci/k… or /opt/d… or /op…", "no '. or ... or /op…"),
+            ("a\n  message = 'no /home/ci/kv#/a'", "a\n  message = 'no .../a'"),
             ("'/home/ci/kv#/a': f in opt/db/s.py", "'./a': f in .../s.py"),
         ] {
             assert_eq!(redactor.text(text), expected);
         }
-        let crash = Signature::example("check = 'crash', message = 'no /home/ci/kv#/a.conf'");
+        let crash =
+            Signature::example("check = 'crash', message = 'no /home/ci/kv#/a.conf in /opt/db'");
         let general = redactor.signature(&crash);
-        assert_eq!(general.message.as_deref(), Some("no {any}/a.conf"));
+        assert_eq!(general.message.as_deref(), Some("no .../a.conf in .../db"));
         assert!(general.matches_failure(&crash));
     }
 

@@ -131,7 +131,7 @@ pub fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
     let mut paths = MachinePaths::of_campaign(subject.adapter.as_deref());
     // The state has the findings and test cases of the search from which it started.
     if let Some(origin) = &state.origin {
-        paths.join(MachinePaths::read(&earlier.campaign(&origin.name).path));
+        paths.inherit(&earlier.campaign(&origin.name).path);
     }
     paths.record(&folder)?;
     // From here on a search can be continued, whenever it is killed.

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use platform::output;
 use report::exit_code::Exit;
-use report::file_record::Checksum;
+use report::file_record::{HTML, is_intact, with_checksum};
 use report::files;
 use runner::run::records::own_files;
 
@@ -113,15 +113,14 @@ impl Record {
 /// Writes a page about all executions of a suite, unless the user has changed it. The parent folder of the
 /// executions has no record of files, so each such page ends with its own checksum.
 fn write_page(path: &Path, page: &str) -> anyhow::Result<()> {
-    const MARK: &str = "<!-- checksum ";
-    let with_checksum = |page: &str| format!("{page}{MARK}{} -->\n", Checksum::of(page.as_bytes()));
-    let is_own = |old: String| match old.rsplit_once(MARK) {
-        Some((page, _)) => with_checksum(page) == old,
+    let is_own = |old: String| {
         // Version 0.4.0 wrote no checksum.
-        None => old.contains("<footer>Breakwater") && old.trim_end().ends_with("</html>"),
+        let has_footer =
+            || old.contains("<footer>Breakwater") && old.trim_end().ends_with("</html>");
+        is_intact(&old, HTML).unwrap_or_else(has_footer)
     };
     if path.symlink_metadata().is_err() || std::fs::read_to_string(path).is_ok_and(is_own) {
-        return Ok(files::write_atomically(path, with_checksum(page).as_bytes())?);
+        return Ok(files::write_atomically(path, with_checksum(page, HTML).as_bytes())?);
     }
     output::note(&format!(
         "warning: {} has your changes, so it is not updated\nhint: `serve` shows the current page",

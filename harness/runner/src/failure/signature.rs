@@ -347,20 +347,13 @@ fn matches(pattern: &str, text: &str) -> bool {
         .is_some()
 }
 
-/// Whether `exported` is `text` after an export has hidden its folders: `./` stands for the absolute path of the
-/// working directory, and `.../` for any other folder.
+/// Whether `exported` is `text` after an export has replaced its folders, as in `no file .../db.conf`. The rest
+/// of each path must be equal.
 fn is_export_of(exported: &str, text: &str) -> bool {
-    if !exported.contains("./") || exported.contains(ANY) {
-        return false;
-    }
-    let is_in_path = |sign: char| sign.is_alphanumeric() || "./_-#".contains(sign);
-    let pattern =
-        exported.split_inclusive(|sign| !is_in_path(sign)).map(|word| match word.split_once('/') {
-            Some((".", rest)) => format!("/{ANY}/{rest}"),
-            Some((systems::HIDDEN, rest)) => format!("{ANY}/{rest}"),
-            _ => word.to_owned(),
-        });
-    matches(&String::from_iter(pattern), text)
+    let hidden = format!("{}/", systems::HIDDEN);
+    exported.contains(&hidden)
+        && !exported.contains(ANY)
+        && matches(&exported.replace(&hidden, &format!("{ANY}/")), text)
 }
 
 /// Replaces each number, address, timestamp or list of them in `text` with `#`, because they differ
@@ -412,11 +405,11 @@ mod tests {
         let crash =
             |path| Signature::example(&format!("check = 'crash', message = 'no {path} here'"));
         for (one, other, is_same) in [
-            ("./conf/a", "/ci/db/conf/a", true),
-            (".../a", "/opt/db/a", true),
-            (".../a", "./a", true),
-            ("./conf/a", "/ci/db/conf/b", false),
-            ("./a", "./snap/a", false),
+            (".../conf/a", "/ci/db/conf/a", true),
+            (".../a", ".../conf/a", true),
+            (".../conf/a", "/ci/db/conf/b", false),
+            ("./a", "/srv/snapshots/a", false),
+            ("...", "log", false),
             ("/ci/a", "/opt/a", false),
         ] {
             assert_eq!(crash(one).matches_failure(&crash(other)), is_same, "{one} {other}");

@@ -111,7 +111,7 @@ pub async fn execute_real_run(
     if finished.results.exit() == Exit::Valid && !options.spec.keep_data {
         cluster.remove_data();
     }
-    own_files::record_run(&finished.folder);
+    own_files::record_own_run(&finished.folder);
     Ok(Some(finished))
 }
 

@@ -42,12 +42,12 @@ impl Adapter {
         if argv.is_empty() {
             return Ok(String::new());
         }
-        let failed = |error| {
-            NotInstalled::new(
-                format!("run {} of version.command", record::program::shown(&argv[0])),
-                error,
-            )
+        // A user's command may have a password, and the error is published with the results.
+        let shown = match self.is_built_in() {
+            true => argv.join(" "),
+            false => format!("{} of version.command", record::program::shown(&argv[0])),
         };
+        let failed = |error| NotInstalled::new(format!("run {shown}"), error);
         let placed = self.host_command(argv.clone(), None).map_err(failed)?;
         let version = self.version_from(&placed).map_err(failed)?;
         Ok(self.installed_version.get_or_init(|| version).clone())

@@ -34,7 +34,7 @@ use runner::run::command_line;
 use runner::run::detection;
 use runner::run::records::own_files;
 use runner::run::simulation::kept_files;
-use runner::scenario::{Rate, Scenario};
+use runner::scenario::Rate;
 use runner::usage::{BadUsage, duration, with_defaults};
 use serde::{Deserialize, Serialize};
 use workloads::plural::format_count;
@@ -271,13 +271,7 @@ pub fn shrink(runs: &ChildRuns, spec: &ShrinkSpec, progress: Verbosity) -> anyho
     let output = spec.output.as_ref().filter(|path| !output_path::is_same_file(path, &usual_path));
     if let Some(output) = output {
         output_path::check("--output", output, [&*spec.run]).map_err(BadUsage)?;
-        // The run may read any file of the project, so only a scenario is known to be no input.
-        if output.metadata().is_ok_and(|it| it.is_file() && it.len() > 0)
-            && Scenario::read(output).is_err()
-        {
-            let reason = "exists, and is no scenario\nhint: write to another file";
-            return Err(BadUsage(format!("--output {} {reason}", output.display())).into());
-        }
+        output_path::check_toml("--output", output).map_err(BadUsage)?;
     }
     let accepted = rerun::accepted_findings_for(&spec.run)?;
     let failures = grouping::first_group(&spec.run, &accepted)?
@@ -311,7 +305,8 @@ pub fn shrink(runs: &ChildRuns, spec: &ShrinkSpec, progress: Verbosity) -> anyho
         result.runs
     );
     let path = match output {
-        Some(path) => scenario.write(&kept_files::path_on_machine(path)).map(|()| path.clone())?,
+        Some(path) => output_path::write_toml(&kept_files::path_on_machine(path), &scenario.text())
+            .map(|()| path.clone())?,
         None => own_files::write_new(&usual_path, scenario.text().as_bytes())?,
     };
     if let Some(StopReason::Failed(error)) = judge.stop_reason.take() {

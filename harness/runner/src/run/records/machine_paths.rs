@@ -29,6 +29,8 @@ pub struct MachinePaths {
     pub adapter_files: BTreeSet<String>,
     /// All other folders.
     pub folders: BTreeSet<String>,
+    /// The folders of earlier campaigns, whose findings this campaign may quote.
+    pub earlier: BTreeSet<String>,
     /// The settings of the adapter files that have a single value, as `NAME=VALUE`.
     pub settings: BTreeSet<String>,
     /// The commands and paths that a CI job has given for the readers of its results. They stay as they are.
@@ -88,8 +90,17 @@ impl MachinePaths {
         self.executables.extend(other.executables);
         self.adapter_files.extend(other.adapter_files);
         self.folders.extend(other.folders);
+        self.earlier.extend(other.earlier);
         self.settings.extend(other.settings);
         self.published.extend(other.published);
+    }
+
+    /// Adds the private texts of the earlier campaign in `folder`. The folders that this one has inherited are
+    /// left out, so that the record does not grow with every night.
+    pub fn inherit(&mut self, folder: &Path) {
+        let MachinePaths { working, folders, settings, .. } = MachinePaths::read(folder);
+        self.earlier.extend(working.into_iter().chain(folders));
+        self.settings.extend(settings);
     }
 
     /// Adds a folder, or the folder of a file, also as it is spelt without symbolic links.

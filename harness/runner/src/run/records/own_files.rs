@@ -80,20 +80,31 @@ pub fn add_written(folder: &Path, name: &Path) -> anyhow::Result<()> {
     Ok(changes::append(folder, checksum.map(|it| (name.to_owned(), it)).as_slice())?)
 }
 
-/// Gives a run that has ended a record of all its files. Files that appear later are the user's.
+/// Gives the run of this process a record of all its files, as its last step. That replaces a record which `report`
+/// has written while the run was under way.
+pub fn record_own_run(run: &Path) {
+    let _ = fs::remove_file(run.join(RECORD));
+    record_files(run, Vec::new());
+}
+
+/// Gives a run that was cut off a record of all its files, unless it has one. Files that appear later are the user's.
 pub fn record_run(run: &Path) {
-    if has_record(run) {
-        return;
+    if !has_record(run) {
+        record_files(run, changes::edited_by_time(run));
     }
+}
+
+fn record_files(run: &Path, edited: Vec<PathBuf>) {
     let mut files = Vec::new();
     walk(run, run, &mut files);
     let names = files.iter().flat_map(|file| file.path().strip_prefix(run).map(Path::to_owned));
     if append(run, &Vec::from_iter(names)).is_err() {
         // Without a record the names of the files count, which misses fewer than a part of the list.
         let _ = fs::remove_file(run.join(RECORD));
+        return;
     }
     // Without checksums the times of the files count.
-    let _ = changes::adopt(run);
+    let _ = changes::add_checksums(run, edited);
 }
 
 /// Gives `copy`, which has some files of the folder `original`, a record of these files and of their new content.

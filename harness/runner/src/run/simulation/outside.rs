@@ -95,7 +95,7 @@ pub fn run(options: &ResolvedRun) -> anyhow::Result<Option<Finished>> {
                 "warning: the files that the run has read are not kept: {error:#}"
             ));
         }
-        own_files::record_run(&folder);
+        own_files::record_own_run(&folder);
         return Ok(Some(finished));
     }
 }

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use report::file_record::{self, Checksum, RECORD};
 
-use super::{OwnFile, is_folder, is_of_node};
+use super::{OwnFile, is_folder, is_of_node, is_run};
 
 /// Breakwater writes a scenario or a Markdown page within this time of some other file in its folder.
 const WRITING_TIME: Duration = Duration::from_secs(2);
@@ -59,7 +59,11 @@ pub(super) fn adopt(folder: &Path) -> io::Result<()> {
     if !file_record::exists(folder) || !file_record::checksums(folder).is_empty() {
         return Ok(());
     }
-    let edited = edited_by_time(folder);
+    add_checksums(folder, edited_by_time(folder))
+}
+
+/// Records the present content of the listed files in `folder`, apart from the `edited` ones.
+pub(super) fn add_checksums(folder: &Path, edited: Vec<PathBuf>) -> io::Result<()> {
     let mut all = checksums(folder, |name| {
         folder.join(name).is_file() && !edited.iter().any(|it| it == name)
     });
@@ -78,12 +82,14 @@ fn checksums(folder: &Path, is_wanted: impl Fn(&Path) -> bool) -> Vec<(PathBuf, 
 }
 
 /// The scenarios and Markdown pages that are younger than all other files in the record of `folder`. In a
-/// record without checksums, only these times show an edit.
-fn edited_by_time(folder: &Path) -> Vec<PathBuf> {
+/// record without checksums, only these times show an edit. In a run without a record, only the scenario counts.
+pub(super) fn edited_by_time(folder: &Path) -> Vec<PathBuf> {
     let modified = |name: &PathBuf| -> Option<SystemTime> {
         folder.join(name).symlink_metadata().ok().filter(|it| it.is_file())?.modified().ok()
     };
-    let names = file_record::names(folder).into_iter().flatten();
+    let of_run = ["facts.json", "history.jsonl", "run.json", crate::scenario::FILE];
+    let of_run = || Vec::from_iter(of_run.iter().filter(|_| is_run(folder)).map(PathBuf::from));
+    let names = file_record::names(folder).unwrap_or_else(of_run).into_iter();
     let (mut edited, others): (Vec<_>, Vec<_>) =
         names.partition(|name| name.extension().is_some_and(|it| it == "toml" || it == "md"));
     let last_write = others.iter().filter_map(modified).max();

@@ -107,6 +107,23 @@ fn an_edit_by_a_command_does_not_change_the_owner_of_a_file() {
 }
 
 #[test]
+fn the_edited_scenario_of_a_killed_run_stays() {
+    for is_recorded in [false, true] {
+        let slot = tempfile::tempdir().unwrap();
+        let run = slot.path().join("1");
+        create(slot.path(), &["1"]).unwrap();
+        create_files(&run, &["run.json", "scenario.toml"]);
+        let later = std::time::SystemTime::now() + std::time::Duration::from_mins(1);
+        fs::File::open(run.join("scenario.toml")).unwrap().set_modified(later).unwrap();
+        if is_recorded {
+            record_run(&run);
+        }
+        delete_recorded_files(slot.path()).unwrap();
+        assert!(run.join("scenario.toml").exists() && !run.join("run.json").exists());
+    }
+}
+
+#[test]
 fn files_that_stay_in_a_removed_run_also_outlive_its_campaign() {
     let root = tempfile::tempdir().unwrap();
     adopt_campaign(root.path()).unwrap();
