@@ -33,7 +33,12 @@ impl Entry {
             .settings
             .intersection(constant)
             .map(|it| FaultsAndSettings::name_of(it).to_owned());
-        self.constant_settings.extend(Vec::from_iter(names));
+        self.drop_settings_named(names.collect());
+    }
+
+    /// Removes the conditions on the settings with these `names`, which are known to be constant.
+    pub(super) fn drop_settings_named(&mut self, names: BTreeSet<String>) {
+        self.constant_settings.extend(names);
         self.settings.retain(|it| !self.constant_settings.contains(FaultsAndSettings::name_of(it)));
     }
 }

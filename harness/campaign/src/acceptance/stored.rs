@@ -68,8 +68,7 @@ impl Accepted {
         for entry in &mut entries {
             // Only the shards have read the adapter file.
             if let Some(stored) = self.entries.iter().find(|it| it.label() == entry.label()) {
-                entry.constant_settings.clone_from(&stored.constant_settings);
-                entry.drop_constant_settings(&BTreeSet::new());
+                entry.drop_settings_named(stored.constant_settings.clone());
             }
         }
         let is_listed = |entry: &Entry| file.entries.iter().any(|it| it.label() == entry.label());

@@ -33,10 +33,9 @@ const FIELD_MAX: usize = 4096;
 /// Maximum size of the compiled pattern.
 const PATTERN_BYTES_MAX: usize = 256 << 20;
 
-/// Replaces private texts. The default replaces nothing.
-#[derive(Default)]
+/// Replaces private texts.
 pub struct Redactor {
-    /// Has one group for each replacement.
+    /// Has one group for each replacement. `None` if nothing is private.
     pattern: Option<Regex>,
     /// `None` keeps the text.
     replacements: Vec<Option<String>>,
