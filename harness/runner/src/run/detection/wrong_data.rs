@@ -21,8 +21,9 @@ use report::recorded_run::RecordedRun;
 use workloads::checker::{Check, Verdict};
 use workloads::history::{Event, Value};
 
+use super::history::{failure, of_check};
 use super::stale_reads::{self, StaleReadVerdict, last_restart};
-use super::{LINEARIZABLE, MEMORY_MAX, TIME_MAX, failure, first_violation, of_check, unwritten};
+use super::{LINEARIZABLE, MEMORY_MAX, TIME_MAX, first_violation, unwritten};
 use crate::failure::{
     COUNTER_TOO_LOW, DURABILITY, Failure, LOST_WRITE, POSSIBLE_LOSS, REPLICA_BEHIND, STALE_READ,
     VANISHED_WRITE, WENT_BACK,

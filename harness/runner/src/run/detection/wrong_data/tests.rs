@@ -22,7 +22,7 @@ fn failures(part: Part, before: &str, after: &str) -> Vec<Failure> {
         faults: Vec::new(),
     };
     let mut found = classify(&invalid, &part, &run.events, &run);
-    super::super::verify(&mut found, &part, &run.events);
+    super::super::history::verify(&mut found, &part, &run.events);
     found
 }
 
