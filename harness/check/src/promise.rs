@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::Context;
 use record::ReadMode;
-use report::combined::{self, Clients, PARTS, RecordedPart};
+use report::combined::{Clients, PARTS, RecordedPart};
 use report::recorded_run;
 use report::results::RunInfo;
 use serde::Deserialize;
@@ -85,11 +85,8 @@ impl Part {
     }
 
     /// Labels `check` with the name of the workload, if the run has other workloads too.
-    pub fn labelled(&self, mut check: Check) -> Check {
-        if let Some(name) = self.label() {
-            combined::label(&mut check, name);
-        }
-        check
+    pub fn labelled(&self, check: Check) -> Check {
+        Check { workload: self.label().map(str::to_owned), ..check }
     }
 }
 

@@ -17,7 +17,7 @@ use crate::metrics::{Measurement, Metrics, Recording, Scope};
 use crate::numbers::{FaultRecovery, RecoveryOutcome};
 use crate::results::{FORMAT, Results, RunFacts, RunInfo};
 use crate::{
-    background, combined, coverage, disk_losses, foreign_answer, measure, node_log, operations,
+    background, coverage, disk_losses, foreign_answer, measure, node_log, operations,
     recovery_check, run_checks, words,
 };
 
@@ -216,8 +216,9 @@ fn summary(
 fn found(results: &Results) -> String {
     let worst = |verdict| results.checks.iter().find(|check| check.verdict == verdict);
     match results.verdict {
-        Verdict::Valid if results.checks.iter().any(|it| combined::workload_of(it).is_some()) => {
-            let mut names = Vec::from_iter(results.checks.iter().filter_map(combined::workload_of));
+        Verdict::Valid if results.checks.iter().any(|it| it.workload.is_some()) => {
+            let mut names =
+                Vec::from_iter(results.checks.iter().filter_map(|it| it.workload.as_deref()));
             names.sort_unstable();
             names.dedup();
             format!("All checks passed, for the workloads {}", words::join_with_and(&names))
@@ -228,11 +229,11 @@ fn found(results: &Results) -> String {
         }
         Verdict::Invalid => {
             let check = worst(Verdict::Invalid).expect("the overall verdict is that of some check");
-            format!("The check `{}` failed: {}", check.name, check.summary)
+            format!("The check `{}` failed: {}", check.name, check.with_workload(&check.summary))
         }
         Verdict::Unknown => {
             let check = worst(Verdict::Unknown).expect("the overall verdict is that of some check");
-            let reason = check.reason.as_deref().unwrap_or(&check.summary);
+            let reason = check.with_workload(check.reason.as_deref().unwrap_or(&check.summary));
             let start = match results.exit() {
                 Exit::NotRecovered => "The check",
                 _ => "The run is inconclusive, because the check",

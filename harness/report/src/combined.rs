@@ -7,15 +7,13 @@ use std::borrow::Cow;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use workloads::checker::Check;
 use workloads::history::{Event, Process};
 
 /// The entry of [`RunInfo::options`](crate::results::RunInfo::options) with a list of
 /// [`RecordedPart`]. A run of one workload has none.
 pub const PARTS: &str = "workloads";
-/// The word before the name of the workload in the sentences of a check.
-const LABEL: &str = "workload ";
 
 /// One workload of a combined run, as `run.json` has it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -81,29 +79,27 @@ pub fn folder_of(run: &Path, workload: &str) -> PathBuf {
     run.join(PARTS).join(workload)
 }
 
-/// Labels a check with its workload. The check's name stays, because findings are identified by it.
-pub fn label(check: &mut Check, workload: &str) {
-    for sentence in [&mut check.summary].into_iter().chain(&mut check.reason) {
-        sentence.insert_str(0, &format!("{LABEL}{workload}: "));
-    }
-}
-
-/// The workload that a check names; none if it is about the whole run.
-pub fn workload_of(check: &Check) -> Option<&str> {
-    let name = check.summary.strip_prefix(LABEL)?.split_once(": ")?.0;
-    (!name.contains(' ')).then_some(name)
-}
-
-/// The summary that a check would have in a run of its workload alone.
-pub fn plain_summary(check: &Check) -> &str {
-    let parted = workload_of(check).and(check.summary.split_once(": "));
-    parted.map_or(&check.summary, |(_, summary)| summary)
+/// Reads stored checks. Earlier releases had no field `workload`, and began the summary and the reason
+/// with `workload NAME: `.
+pub(crate) fn read_checks<'de, D: Deserializer<'de>>(stored: D) -> Result<Vec<Check>, D::Error> {
+    let upgraded = |check: Check| {
+        let label = check.summary.strip_prefix("workload ").and_then(|it| it.split_once(": "));
+        match label {
+            Some((name, summary)) if check.workload.is_none() && !name.contains(' ') => {
+                let label = format!("workload {name}: ");
+                let reason = check.reason.as_ref().map(|it| it.trim_prefix(&label).to_owned());
+                let (workload, summary) = (Some(name.to_owned()), summary.to_owned());
+                Check { workload, summary, reason, ..check }
+            }
+            _ => check,
+        }
+    };
+    Ok(Vec::deserialize(stored)?.into_iter().map(upgraded).collect())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixtures;
 
     #[test]
     fn a_process_stays_with_its_workload_after_an_info() {
@@ -114,11 +110,15 @@ mod tests {
     }
 
     #[test]
-    fn a_label_can_be_read_and_left_out() {
-        let plain = fixtures::valid_check();
-        let mut check = plain.clone();
-        label(&mut check, "lease");
-        assert_eq!([workload_of(&plain), workload_of(&check)], [None, Some("lease")]);
-        assert_eq!(plain_summary(&check), plain.summary);
+    fn an_earlier_release_named_the_workload_in_its_sentences() {
+        let stored = serde_json::json!([
+            {"name": "a", "verdict": "unknown", "summary": "workload set: b: c", "reason": "workload set: d"},
+            {"name": "a", "verdict": "valid", "summary": "workload was idle: b"},
+        ]);
+        let checks = read_checks(stored).unwrap();
+        let parts = Vec::from_iter(
+            checks.iter().map(|it| (it.workload.as_deref(), &*it.summary, it.reason.as_deref())),
+        );
+        assert_eq!(parts, [(Some("set"), "b: c", Some("d")), (None, "workload was idle: b", None)]);
     }
 }

@@ -7,7 +7,7 @@ use crate::exit_code::Exit;
 use crate::metrics::Metrics;
 use crate::numbers::FaultCounts;
 use crate::results::Results;
-use crate::{combined, words};
+use crate::words;
 
 const LINEARIZABLE: &str = "linearizable";
 /// Maximum number of kinds of fault that are named. More kinds are only counted.
@@ -35,7 +35,7 @@ fn claim(results: &Results) -> String {
     let name = |verdict| first(verdict).map_or("", |check: &Check| &check.name);
     // In a run with several workloads, the check `linearizable` covers only some of the operations.
     let is_linearizable = results.checks.first().is_some_and(|check| {
-        let is_of_all = combined::workload_of(check).is_none();
+        let is_of_all = check.workload.is_none();
         check.name == LINEARIZABLE && check.verdict == Verdict::Valid && is_of_all
     });
     let passed = if is_linearizable { "Linearizable" } else { "All checks passed" };

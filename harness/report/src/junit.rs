@@ -88,7 +88,7 @@ fn check_case(check: &Check) -> TestCase {
             status
         }
     };
-    match crate::combined::workload_of(&check) {
+    match &check.workload {
         Some(workload) => case("check", &format!("{workload}: {}", check.name), status),
         None => case("check", &check.name, status),
     }

@@ -148,8 +148,10 @@ pub const NODE_CHECKS: &str = "node-checks.json";
 
 /// Reads [`NODE_CHECKS`], which not every run has.
 pub fn node_checks(folder: &Path) -> Result<Vec<Check>, ReadRunError> {
+    #[derive(serde::Deserialize)]
+    struct File(#[serde(deserialize_with = "crate::combined::read_checks")] Vec<Check>);
     let path = folder.join(NODE_CHECKS);
-    if path.exists() { read_json(&path) } else { Ok(Vec::new()) }
+    if path.exists() { read_json(&path).map(|File(checks)| checks) } else { Ok(Vec::new()) }
 }
 
 /// The workload of a run, if this build has it or the folder describes it.

@@ -250,9 +250,11 @@ pub struct Results {
     /// A summary in two or three sentences.
     pub summary: String,
     /// All checks: first those of the workload, then those of the run itself.
+    #[serde(deserialize_with = "crate::combined::read_checks")]
     pub checks: Vec<Check>,
     /// The checks that stayed unknown, and that a waiver keeps from deciding the verdict.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(deserialize_with = "crate::combined::read_checks")]
     pub waived: Vec<Check>,
     /// Recovery after the last heal, which is not part of the verdict.
     pub recovery: Recovery,

@@ -124,7 +124,11 @@ fn render(
     }
     for (position, check) in results.waived.iter().enumerate() {
         let why = check.reason.as_deref().unwrap_or_default();
-        let text = format!("{}: {} ({why})", check.name, shown::shortened_line(&check.summary));
+        let text = format!(
+            "{}: {} ({why})",
+            check.name,
+            shown::shortened_line(&check.with_workload(&check.summary))
+        );
         line(if position == 0 { "untested" } else { "" }, one_line(&text));
     }
     if let Some(parts) = run.options[ADAPTER_FILE][UNTESTED_PARTS].as_str()
@@ -193,7 +197,7 @@ pub fn check_text(check: &Check, colour: Colour) -> String {
         "{}{padding}  {}: {}{reason}",
         colour.verdict(check.verdict, word),
         check.name,
-        shown::shortened_line(&check.summary)
+        shown::shortened_line(&check.with_workload(&check.summary))
     )
 }
 

@@ -33,7 +33,11 @@ pub(crate) fn apply(
     // The runs before this one, such as a negative control, have their own verdicts.
     let is_own = |check: &Check| run.checklist.earlier.iter().all(|it| it.name != check.name);
     for check in checks.iter_mut().filter(|it| it.verdict == Verdict::Invalid && is_own(it)) {
-        withdrawn.push(format!("the check `{}` failed: {}", check.name, check.summary));
+        withdrawn.push(format!(
+            "the check `{}` failed: {}",
+            check.name,
+            check.with_workload(&check.summary)
+        ));
         check.verdict = Verdict::Unknown;
         check.reason = Some(format!("{}, but {reason}", check.summary));
     }

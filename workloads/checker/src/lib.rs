@@ -83,6 +83,9 @@ pub enum Verdict {
 pub struct Check {
     /// The checker, such as `linearizable`.
     pub name: String,
+    /// The workload that was checked, in a run with several. None for a check of the whole run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub workload: Option<String>,
     /// The verdict.
     pub verdict: Verdict,
     /// A summary in one sentence.
@@ -119,10 +122,19 @@ impl Check {
         of_anomaly.or(of_example).unwrap_or_default()
     }
 
+    /// A `sentence` of this check for readers, after the name of the workload if the check has one.
+    pub fn with_workload(&self, sentence: &str) -> String {
+        match &self.workload {
+            Some(workload) => format!("workload {workload}: {sentence}"),
+            None => sentence.to_owned(),
+        }
+    }
+
     /// A check with only a name, a verdict and a summary.
     pub fn new(name: &str, verdict: Verdict, summary: String) -> Check {
         Check {
             name: name.to_owned(),
+            workload: None,
             verdict,
             summary,
             reason: None,

@@ -78,7 +78,7 @@ fn hero(page: &CheckPage<'_>) -> Markup {
                 }
             }
             p.summary {
-                (evidence::render_prose(&words::capitalise(&check.summary))) "."
+                (evidence::render_prose(&words::capitalise(&check.with_workload(&check.summary)))) "."
             }
             p { "Asked for: " (page.about) }
             @if let Some(reason) = &check.reason {

@@ -11,7 +11,7 @@ use crate::html::page::verdict_class;
 use crate::numbers::{Recovery, RecoveryOutcome};
 use crate::results::Results;
 use crate::terminal::verdict_word;
-use crate::{combined, shown, words};
+use crate::{shown, words};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Group<'a> {
@@ -23,7 +23,7 @@ enum Group<'a> {
 fn groups(results: &Results) -> BTreeMap<Group<'_>, Vec<&Check>> {
     let mut groups = BTreeMap::from([(Group::Run, Vec::new())]);
     for check in &results.checks {
-        let group = match combined::workload_of(check) {
+        let group = match check.workload.as_deref() {
             Some(workload) => Group::Workload(workload),
             None if check.name.starts_with("limit ") => Group::Limits,
             None => Group::Run,
@@ -86,7 +86,7 @@ fn row(check: &Check) -> Markup {
             th scope="row" { (check.name) }
             td { span class={ "tag " (verdict_class(check.verdict)) } { (sign(check.verdict)) " " (verdict_word(check.verdict)) } }
             td.reason {
-                (sentence(combined::plain_summary(check)))
+                (sentence(&check.summary))
                 span.muted {
                     @if let Some(reason) = &check.reason { " " (sentence(reason)) }
                     @if let Some(keys) = &check.partitions {

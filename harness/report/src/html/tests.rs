@@ -309,8 +309,8 @@ fn the_overview_says_what_limits_the_metrics() {
 fn each_workload_and_the_limits_have_their_checks() {
     let limit = Check::new("limit p99 under 1s", Verdict::Unknown, "no samples".to_owned());
     let mut checks = vec![fixtures::valid_check(), fixtures::invalid_check(), limit];
-    crate::combined::label(&mut checks[0], "set");
-    crate::combined::label(&mut checks[1], "register");
+    checks[0].workload = Some("set".to_owned());
+    checks[1].workload = Some("register".to_owned());
     let page = page(&fixtures::run(&[]), &fixtures::steady_read_events(), checks);
     for badge in ["✓ set", "✕ register", "? limits"] {
         assert!(between(&page, "<header", "</header>").contains(badge), "{badge}");

@@ -11,7 +11,7 @@ use crate::html::operation_table::operation_table;
 use crate::html::plot::Size;
 use crate::html::{ShownFailure, anomaly, counterexample, lanes};
 use crate::numbers::FaultWindow;
-use crate::{combined, words};
+use crate::words;
 
 /// Faults that ended less than this before the first operation are listed too.
 const AROUND: u64 = 5_000_000_000;
@@ -107,7 +107,7 @@ impl<'a> Violation<'a> {
             @if let Proof::Anomaly(anomaly) = self.proof { ": " (anomaly.kind) }
             @if let Some(key) = key { " on key " (key) }
             " " span.muted {
-                @if let Some(workload) = combined::workload_of(self.check) { (workload) ": " }
+                @if let Some(workload) = &self.check.workload { (workload) ": " }
                 (self.check.name)
             }
         }

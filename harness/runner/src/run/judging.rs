@@ -62,7 +62,6 @@ mod tests {
     use std::time::Duration;
 
     use check::budget::CheckBudget;
-    use report::combined::workload_of;
     use report::fixtures;
     use workloads::checker::Verdict;
     use workloads::history::{EventKind, Process, Value};
@@ -98,7 +97,7 @@ mod tests {
         let facts = RunFacts { final_heal: Some(0), recovery: Some(0), ..fixtures::facts() };
         let checks = checks(&parts, &RunEffects::default(), &events, &[], &facts, &budget);
         let worst = |name| {
-            let own = checks.iter().filter(|check| workload_of(check) == Some(name));
+            let own = checks.iter().filter(|check| check.workload.as_deref() == Some(name));
             own.map(|check| check.verdict).max()
         };
         assert_eq!(["counter", "set"].map(worst), [Verdict::Valid, Verdict::Unknown].map(Some));

@@ -48,8 +48,9 @@ pub(super) fn explain(
     Conclusion { bounds: Bounds { avoidable, certain }, branches, is_moment }: Conclusion,
 ) -> String {
     let invalid = results.checks.iter().filter(|check| check.verdict == Verdict::Invalid);
-    let mut text: String =
-        invalid.map(|check| format!("{}: {}\n", check.name, check.summary)).collect();
+    let mut text: String = invalid
+        .map(|check| format!("{}: {}\n", check.name, check.with_workload(&check.summary)))
+        .collect();
     if text.is_empty() {
         text = format!("{}\n", results.recovery.summary);
     }

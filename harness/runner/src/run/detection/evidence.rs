@@ -159,11 +159,11 @@ fn has_hung_command(run: &Path) -> bool {
 fn inconclusive_checks(results: &Results) -> Vec<InconclusiveCheck> {
     let of_check = |check: &Check| {
         let is_checker = is_history_check(&check.name) || check.name == ASSERTIONS;
-        let workload = report::combined::workload_of(check);
+        let workload = check.workload.as_deref();
         let is_idle = |other: &Check| {
             other.name == EXERCISED
                 && other.verdict == Verdict::Unknown
-                && report::combined::workload_of(other) == workload
+                && other.workload.as_deref() == workload
         };
         let has_searched = check.partitions.as_ref().is_some_and(|counts| counts.unknown > 0);
         let had_nothing = check.is_vacuous() || !has_searched && results.checks.iter().any(is_idle);
@@ -194,7 +194,7 @@ fn inconclusive_checks(results: &Results) -> Vec<InconclusiveCheck> {
             }
             Verdict::Unknown => InconclusiveKind::NothingTested,
         };
-        let reason = check.reason.as_ref().unwrap_or(&check.summary).clone();
+        let reason = check.with_workload(check.reason.as_ref().unwrap_or(&check.summary));
         Some(InconclusiveCheck {
             workload: workload.map(str::to_owned),
             ..InconclusiveCheck::new(kind, &check.name, reason)

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use check::promise::Part;
-use report::combined;
 use report::recorded_run::RecordedRun;
 use workloads::checker::evidence::{Evidence, Outcome};
 use workloads::checker::isolation::level_allows;
@@ -90,8 +89,5 @@ pub(super) fn failure(check: &Check, workload: Option<&str>, anomaly: Option<&st
         anomaly: anomaly.map(str::to_owned),
         ..Signature::of_check(&check.name)
     };
-    Failure::shown_by(
-        signature,
-        Check { summary: combined::plain_summary(check).to_owned(), ..check.clone() },
-    )
+    Failure::shown_by(signature, check.clone())
 }

@@ -41,7 +41,7 @@ use report::html::ShownFailure;
 use report::numbers::RecoveryOutcome;
 use report::recorded_run::{self, RecordedRun};
 use report::results::Results;
-use report::{combined, files, node_log, terminal};
+use report::{files, node_log, terminal};
 use workloads::checker::Verdict;
 use workloads::history::{Event, EventKind};
 
@@ -147,7 +147,7 @@ fn list(folder: &Path, results: &Results) -> Vec<Failure> {
         for part in promise::parts_of_run(folder, &run.info).unwrap_or_default() {
             let own = Vec::from_iter(invalid.extract_if(.., |check| {
                 (is_history_check(&check.name) || check.name == DURABILITY)
-                    && combined::workload_of(check) == part.label()
+                    && check.workload.as_deref() == part.label()
             }));
             if own.is_empty() {
                 continue;
@@ -163,7 +163,7 @@ fn list(folder: &Path, results: &Results) -> Vec<Failure> {
         ![COMMANDS, CRASH, SPIN].contains(&check.name.as_str())
             || all.iter().all(|failure| failure.signature.check != check.name)
     });
-    all.extend(invalid.into_iter().flat_map(|check| of_check(check, combined::workload_of(check))));
+    all.extend(invalid.into_iter().flat_map(|check| of_check(check, check.workload.as_deref())));
     if let Some(failure) = all.iter_mut().find(|failure| failure.signature.check == TERMS) {
         failure.span = terms::count(&results.facts.roles).err().map(|conflict| conflict.span);
     }
