@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom};
+use std::ops::Range;
 use std::path::Path;
 
 use crate::log_colours::without_colours;
@@ -36,6 +37,18 @@ pub fn all(log: &Path) -> impl Iterator<Item = Line> + use<> {
 /// Like [`all`], but only the last `count` lines. The file is searched from its end.
 pub fn last(log: &Path, count: usize) -> impl Iterator<Item = Line> + use<> {
     Lines::open(log, Some(count)).into_iter().flatten()
+}
+
+/// The lines that begin in the part `offsets` of a log, but at most its last `count`.
+pub fn last_within(
+    log: &Path,
+    offsets: Range<u64>,
+    count: usize,
+) -> impl Iterator<Item = Line> + use<> {
+    let lines = Lines::open_at(log, |file, length| {
+        Ok(start_of_last(file, length.min(offsets.end), count)?.max(offsets.start).min(length))
+    });
+    lines.into_iter().flatten().take_while(move |line| line.offset < offsets.end)
 }
 
 /// Like [`all`], but from the line that begins at `offset` on.

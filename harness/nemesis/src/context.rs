@@ -200,6 +200,9 @@ pub trait NodeControl: Send + Sync {
 
     /// Called when an event has triggered a fault, which may be before the first timed fault.
     fn note_strike(&self) {}
+
+    /// Called before and after a fault acts, so that the exits and pauses of nodes are recorded in their order.
+    fn note_states(&self) {}
 }
 
 fn no_admin(what: impl fmt::Display) -> AdminError {

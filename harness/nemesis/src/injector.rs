@@ -166,7 +166,11 @@ impl Injector {
             Err(reason) => return mark_skipped(record, reason),
         };
         self.control.note_fault(crate::FaultClass::of(planned.kind.name));
-        let installed = planned.fault.install(&self.context(index), &mut rng, &mut record);
+        self.control.note_states();
+        let context = self.context(index);
+        record.began_time = Some(context.now());
+        let installed = planned.fault.install(&context, &mut rng, &mut record);
+        self.control.note_states();
         if let Some(group) = aim.and_then(|aim| aim.group.as_ref()) {
             record.description += &format!(" (in {group})");
         }
@@ -206,6 +210,7 @@ impl Injector {
         let context = self.context(index);
         record.parameters[record::HEAL_BEGAN] = context.now().into();
         let observation = fault.heal(&context, &mut record);
+        self.control.note_states();
         if let Observation::Deferred { reason, fault } = observation {
             tracing::info!(fault = %record.description, reason, "fault cannot be healed yet");
             // The record of the final heal does not mention the failed attempts.
@@ -270,6 +275,7 @@ pub(super) fn planned_record(
         targets: Vec::new(),
         parameters: json!({}),
         planned_time,
+        began_time: None,
         installed_time: None,
         healed_time: None,
         outcome: FaultOutcome::Indeterminate,

@@ -76,7 +76,8 @@ impl Injector {
             record.parameters = json!({});
             record.planned_time -= hit.time % 1_000_000;
         }
-        record.installed_time = Some(hit.time);
+        (record.began_time, record.installed_time) = (Some(hit.time), Some(hit.time));
+        self.control.note_states();
         let context = self.context(index);
         record.parameters["quorum_left"] = context.leaves_quorum(hit.nodes.len()).into();
         if strike.effect == Effect::Pause {
@@ -99,6 +100,7 @@ impl Injector {
             }
         };
         record.healed_time = Some(context.now());
+        self.control.note_states();
         self.holds.release(index);
         record_observation(&mut record, "heal", seen);
         report(record);

@@ -3,6 +3,8 @@
 //! A later record replaces the earlier one with the same index. A run that was killed during a
 //! fault therefore still shows the fault.
 
+use std::ops::Range;
+
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -48,6 +50,9 @@ pub struct FaultRecord {
     pub parameters: Value,
     /// The planned start time of the fault.
     pub planned_time: u64,
+    /// Time at which the nemesis began to inject the fault; see [`FaultRecord::install_began`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub began_time: Option<u64>,
     /// Time at which the fault was fully in force, as when the last link was cut or the last node killed. Probes
     /// follow.
     pub installed_time: Option<u64>,
@@ -66,10 +71,36 @@ pub struct FaultRecord {
 }
 
 impl FaultRecord {
-    /// The time at which the injection of the fault began. `None` if it never did.
+    /// The time from which the fault may have had an effect. `None` if it was never injected. A node may crash
+    /// before the fault is fully in force, for example on the SIGTERM of a shutdown.
     pub fn install_began(&self) -> Option<u64> {
-        let is_timed = self.parameters.get(EVENT).is_none();
-        self.installed_time.map(|time| if is_timed { time.min(self.planned_time) } else { time })
+        let planned = self.parameters.get(EVENT).is_none().then_some(self.planned_time);
+        self.installed_time.map(|time| self.began_time.or(planned).map_or(time, |it| it.min(time)))
+    }
+
+    /// Whether the fault was injected, with or without a confirmed effect.
+    pub fn was_injected(&self) -> bool {
+        self.installed_time.is_some()
+    }
+
+    /// Whether the fault may have had an effect by `time`.
+    pub fn had_begun_by(&self, time: u64) -> bool {
+        self.install_began().is_some_and(|began| began <= time)
+    }
+
+    /// The time for which the fault was fully in force. It ends at `u64::MAX` if the fault was never healed.
+    pub fn in_force(&self) -> Option<Range<u64>> {
+        Some(self.installed_time?..self.healed_time.unwrap_or(u64::MAX))
+    }
+
+    /// Like [`FaultRecord::in_force`], but `None` for a fault that was never healed.
+    pub fn until_healed(&self) -> Option<Range<u64>> {
+        Some(self.installed_time?..self.healed_time?)
+    }
+
+    /// What the probes saw, as a sentence for a reader.
+    pub fn evidence_summary(&self) -> Option<&str> {
+        self.evidence["summary"].as_str()
     }
 
     /// Whether a majority of the nodes among which the fault acted stayed connected and running.

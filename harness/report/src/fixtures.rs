@@ -61,6 +61,7 @@ pub fn fault(kind: &str, outcome: FaultOutcome) -> FaultRecord {
         healed_time: acted.then_some(6 * SECOND),
         outcome,
         reason: (!acted).then(|| "the kernel forbids it".to_owned()),
+        began_time: None,
         heal_failure: None,
         evidence: json!({"summary": "60 of 60 probe packets lost"}),
     }

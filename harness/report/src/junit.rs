@@ -122,8 +122,8 @@ fn fault_case(fault: &FaultRecord) -> TestCase {
         FaultOutcome::Indeterminate => non_success(NonSuccessKind::Error, "indeterminate", reason),
     };
     let mut case = case("fault", &format!("{} {}", fault.index, fault.description), status);
-    if let (Some(installed), Some(healed)) = (fault.installed_time, fault.healed_time) {
-        case.set_time(Duration::from_nanos(healed.saturating_sub(installed)));
+    if let Some(span) = fault.until_healed() {
+        case.set_time(Duration::from_nanos(span.end.saturating_sub(span.start)));
     }
     case
 }

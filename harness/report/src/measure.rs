@@ -52,7 +52,7 @@ pub fn fault_windows(faults: &[FaultRecord], end: u64) -> Vec<FaultWindow> {
                 kind: fault.kind.clone(),
                 description: fault.description.clone(),
                 outcome: fault.outcome,
-                evidence: fault.evidence["summary"].as_str().unwrap_or_default().to_owned(),
+                evidence: fault.evidence_summary().unwrap_or_default().to_owned(),
                 start,
                 end: fault.healed_time.unwrap_or(end).max(start),
             })

@@ -78,7 +78,7 @@ pub(crate) fn check_faults(
     // A step at an event tests one place, for which no other fault of its kind stands in.
     let missed = records.iter().filter(|fault| {
         fault.parameters.get(record::EVENT).is_some()
-            && fault.installed_time.is_none()
+            && !fault.was_injected()
             && !never.contains(&fault.kind.as_str())
             && !is_excused(fault)
     });
@@ -99,7 +99,7 @@ fn has_episodes(run: &RunInfo) -> bool {
 
 /// Whether a fault gave commands while a node crashed at an event. They may rightly all fail.
 fn is_cut_short(fault: &FaultRecord, records: &[FaultRecord]) -> bool {
-    let span = |fault: &FaultRecord| Some(fault.installed_time?..fault.healed_time?);
+    let span = FaultRecord::until_healed;
     let is_crash = |other: &&FaultRecord| {
         other.parameters.get(record::EVENT).is_some()
             && ["kill", "power-loss"].contains(&other.kind.as_str())

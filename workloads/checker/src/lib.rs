@@ -94,6 +94,9 @@ pub struct Check {
     /// never succeeded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
+    /// For a violation without a counterexample, such as an outage: its time, in nanoseconds of the history.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub span: Option<std::ops::Range<u64>>,
     /// Number of judged keys, by verdict.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub partitions: Option<PartitionCounts>,
@@ -138,6 +141,7 @@ impl Check {
             verdict,
             summary,
             reason: None,
+            span: None,
             partitions: None,
             counterexamples: Vec::new(),
             anomalies: Vec::new(),

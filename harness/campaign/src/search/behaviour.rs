@@ -22,10 +22,10 @@ pub(super) fn coverage_states(folder: &Path, run: &RecordedRun) -> BTreeSet<Stri
     }
     for pair in run.facts.roles.windows(2) {
         let time = pair[1].time;
-        let active = run.faults.iter().find(|fault| {
-            fault.installed_time.is_some_and(|installed| installed <= time)
-                && fault.healed_time.is_none_or(|healed| healed > time)
-        });
+        let active = run
+            .faults
+            .iter()
+            .find(|fault| fault.in_force().is_some_and(|span| span.contains(&time)));
         let fault = active.map_or("no fault", |fault| fault.kind.as_str());
         for (node, now) in &pair[1].nodes {
             if let Some(before) = pair[0].nodes.get(node).filter(|before| before.role != now.role) {

@@ -91,9 +91,7 @@ impl Coverage {
             *runs += 1;
             *reason = fault.reason.clone().unwrap_or_else(|| "its effect was not seen".to_owned());
         }
-        let span = |fault: &FaultRecord| {
-            fault.installed_time.unwrap_or(0)..fault.healed_time.unwrap_or(u64::MAX)
-        };
+        let span = |fault: &FaultRecord| fault.in_force().unwrap_or(0..u64::MAX);
         let elections = election_times(roles);
         self.elections += elections.len() as u64;
         let mut all_roles = roles.iter().flat_map(|sample| sample.nodes.values());

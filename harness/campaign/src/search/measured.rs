@@ -161,7 +161,7 @@ impl Measured {
         };
         self.has_one_leader |= roles.first().and_then(sole_leader).is_some();
 
-        let span = |fault: &FaultRecord| Some(fault.installed_time?..fault.healed_time?);
+        let span = FaultRecord::until_healed;
         for fault in faults
             .iter()
             .filter(|fault| fault.kind == "kill" || SILENT_OUTAGES.contains(&fault.kind.as_str()))

@@ -36,7 +36,7 @@ impl Effect {
         let run = RecordedRun::read(&root.join(folder))?;
         let results = recorded_run::results(&root.join(folder))?;
         let fault = run.faults.iter().find(|fault| fault.outcome == FaultOutcome::Installed);
-        let times = fault.and_then(|fault| Some((fault.installed_time?, fault.healed_time?)));
+        let times = fault.and_then(|fault| fault.until_healed().map(|it| (it.start, it.end)));
         let Some((from, to)) = times else { return Ok(None) };
         let metrics = recorded_run::metrics(&root.join(folder))?.unwrap_or_default();
         let Some(outage) = metrics.faults.iter().find_map(|fault| fault.write_outage) else {

@@ -141,7 +141,7 @@ pub(super) fn of_faults(
     operations: &[ScheduledOperation<'_>],
 ) -> Vec<FaultMetrics> {
     let windows = measure::fault_windows(recording.faults, recording.facts.end);
-    let installed = recording.faults.iter().filter(|it| it.installed_time.is_some());
+    let installed = recording.faults.iter().filter(|it| it.was_injected());
     let records = BTreeMap::from_iter(installed.map(|it| (it.index, it)));
     let timeline = Timeline::new(load, operations);
     let recoveries = Recoveries::new(recording, load, &timeline, first_start(recording.faults));

@@ -43,6 +43,9 @@ pub enum Request {
     Terminate(u16),
     /// Asks for the state of a node. Answered by [`NodeState`].
     State(u16),
+    /// Asks when a node has exited. Answered by the nanoseconds since [`Request::Begin`], or by `None` if the exit
+    /// was earlier.
+    ExitTime(u16),
     /// Cuts exactly these links, replacing the previous set. Empty response.
     Cut(BTreeSet<Link>),
     /// Asks for counters. Answered by [`Counters`].

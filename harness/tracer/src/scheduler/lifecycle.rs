@@ -191,6 +191,7 @@ impl World {
         if let Some(node) = node.filter(|node| node.main == Some(id)) {
             node.main = None;
             node.status = Some(status);
+            node.ended_at = self.clock.now;
             self.kill_node(process.node)?;
         }
         if let Some(parent) = process.parent {

@@ -102,6 +102,11 @@ impl World {
                 serde_json::to_value(self.state(node))
             }
             Request::State(node) => serde_json::to_value(self.state(node)),
+            Request::ExitTime(node) => {
+                let ended = self.nodes.get(&node).map_or(0, |node| node.ended_at);
+                let began = Some(self.log_lengths.began).filter(|began| *began > 0);
+                serde_json::to_value(began.and_then(|began| ended.checked_sub(began)))
+            }
             Request::Cut(links) => {
                 self.network.links.cut(links);
                 Ok(Value::Null)

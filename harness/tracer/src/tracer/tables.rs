@@ -143,6 +143,8 @@ pub(crate) struct Node {
     pub(crate) main: Option<Id>,
     /// Exit status of the last main process.
     pub(crate) status: Option<i32>,
+    /// The time of the world at which the last main process ended.
+    pub(crate) ended_at: u64,
     pub(crate) is_paused: bool,
     /// Child processes that died of a signal, and that the first program has not fetched yet.
     pub(crate) signalled_children: Vec<SignalledChild>,

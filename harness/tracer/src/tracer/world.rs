@@ -451,6 +451,7 @@ impl World {
         let seed = self.options.seed;
         let random = || rng_for(seed, &format!("node {node}"));
         let node = self.nodes.entry(node).or_insert_with(|| Node {
+            ended_at: 0,
             main: None,
             status: None,
             is_paused: false,

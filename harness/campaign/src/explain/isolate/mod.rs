@@ -99,7 +99,7 @@ impl Isolation {
         // A node crashes because of its own disk, but wrong data may come from any.
         let crashed = failure.node.filter(|_| failure.signature.check == CRASH);
         let may_need_disk = faults_of(run)?.iter().any(|fault| {
-            fault.installed_time.is_some()
+            fault.was_injected()
                 && FaultClass::of(&fault.kind).is_some_and(|class| DISK_CLASSES.contains(&class))
                 && crashed.is_none_or(|node| fault.targets.contains(&node))
         });

@@ -116,13 +116,12 @@ fn faults(run: &RecordedRun, from: u64, to: u64) -> Vec<Event> {
     let ends = run.faults.iter().filter_map(|fault| fault.healed_time);
     let since = ends.filter(|&end| end <= from).max().unwrap_or(from);
     let mut events = Vec::new();
-    for fault in run.faults.iter().filter(|fault| fault.installed_time.is_some()) {
+    for fault in run.faults.iter().filter(|fault| fault.was_injected()) {
         if fault.planned_time > to || fault.healed_time.is_some_and(|end| end < since) {
             continue;
         }
         let mut add = |time, text| events.push(Event { time, source: Source::Fault, text });
-        let evidence =
-            fault.evidence["summary"].as_str().and_then(|summary| summary.split("; ").next());
+        let evidence = fault.evidence_summary().and_then(|summary| summary.split("; ").next());
         let evidence = words::shorten(evidence.unwrap_or_default(), 160);
         // A fault begins between its planned time and the time at which all of it is in force.
         let start = from.max(fault.planned_time).min(fault.installed_time.unwrap_or(to));

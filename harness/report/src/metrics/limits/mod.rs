@@ -5,6 +5,7 @@ mod unfamiliar;
 
 use std::cell::LazyCell;
 use std::fmt;
+use std::ops::Range;
 
 use workloads::checker::{Check, Verdict};
 
@@ -64,12 +65,14 @@ struct Judgement {
     verdict: Verdict,
     summary: String,
     reason: Option<String>,
+    /// The outage that has missed the limit.
+    span: Option<Range<u64>>,
 }
 
 impl Judgement {
     fn without_samples(reason: impl Into<String>) -> Judgement {
         let summary = NOT_MEASURED.to_owned();
-        Judgement { verdict: Verdict::Unknown, summary, reason: Some(reason.into()) }
+        Judgement { verdict: Verdict::Unknown, summary, reason: Some(reason.into()), span: None }
     }
 
     fn has_samples(&self) -> bool {
@@ -235,7 +238,7 @@ impl Measurement<'_> {
             let name = format!("limit {text}");
             if checks.iter().all(|check| check.name != name) {
                 let limit = text.parse().map(|limit| Limit { is_general, ..limit });
-                let Judgement { verdict, summary, reason } = match limit {
+                let Judgement { verdict, summary, reason, span } = match limit {
                     Ok(limit) => limit.judge(self).unless_in_doubt(&limit, &alternatives),
                     Err(error) => Judgement::without_samples(error),
                 };
@@ -243,7 +246,7 @@ impl Measurement<'_> {
                 // had only the limits of the system that they could decide.
                 let is_old = run.checklist.required.is_empty() && verdict != Verdict::Unknown;
                 if !is_general || run.checklist.has(&name) || is_old {
-                    checks.push(Check { reason, ..Check::new(&name, verdict, summary) });
+                    checks.push(Check { reason, span, ..Check::new(&name, verdict, summary) });
                 }
             }
         }
@@ -297,7 +300,7 @@ fn of_operations(
             notes => notes.join("; "),
         }
     });
-    Judgement { verdict, summary, reason }
+    Judgement { verdict, summary, reason, span: None }
 }
 
 fn of_cost(measurement: &Measurement<'_>, cost: Cost, period: Period, bound: f64) -> Judgement {
@@ -336,7 +339,7 @@ fn of_cost(measurement: &Measurement<'_>, cost: Cost, period: Period, bound: f64
         true => (Verdict::Valid, None),
         false => (Verdict::Invalid, None),
     };
-    Judgement { verdict, summary, reason: reason.map(str::to_owned) }
+    Judgement { verdict, summary, reason: reason.map(str::to_owned), span: None }
 }
 
 struct PlacedOutage {
@@ -382,5 +385,6 @@ fn of_outages(
         1 => String::new(),
         count => format!(", the worst of {count} faults"),
     };
-    Judgement { verdict, summary: format!("{outage} {place}{among}"), reason }
+    let span = (verdict == Verdict::Invalid).then(|| outage.start..outage.start + outage.time);
+    Judgement { verdict, summary: format!("{outage} {place}{among}"), reason, span }
 }

@@ -88,7 +88,7 @@ pub(in crate::run) async fn measure(
     let began = Instant::now();
     system.abandon_probes();
     let limit = options.spec.recovery_limit.saturating_sub(waited);
-    let begun = faults.into_iter().flatten().filter(|fault| fault.installed_time.is_some());
+    let begun = faults.into_iter().flatten().filter(|fault| fault.was_injected());
     recovery.remedies = Remedies::after(options, begun.map(|fault| fault.kind.as_str()));
     recovery.failures.extend(after_heal(system, cluster, options, limit).await);
     probe(system, cluster, options, limit, recovery).await;

@@ -55,7 +55,10 @@ pub fn check(samples: &[RoleSample], are_true: Option<bool>) -> Check {
         };
     }
     match count(samples) {
-        Err(conflict) => Check::new(TERMS, Verdict::Invalid, conflict.sentence()),
+        Err(conflict) => Check {
+            span: Some(conflict.span.clone()),
+            ..Check::new(TERMS, Verdict::Invalid, conflict.sentence())
+        },
         Ok(0) => unknown_check(
             TERMS,
             "no leader has reported a term",

@@ -66,6 +66,7 @@ pub(super) fn records_of_holds(steps: &[Step], faults: &[FaultRecord]) -> Vec<Fa
             targets,
             parameters: json!({ "links": [format!("{from}->{to}")], "quorum_left": false }),
             planned_time: nanoseconds(hold.at),
+            began_time: None,
             installed_time: Some(nanoseconds(hold.at)),
             healed_time: Some(nanoseconds(hold.end())),
             outcome: FaultOutcome::Installed,

@@ -481,7 +481,7 @@ impl Dispatcher {
     fn note_outage(&mut self, fault: &FaultRecord) {
         let Some(cluster) = &self.cluster else { return };
         let is_outage = [KILL.name, POWER_LOSS.name].contains(&fault.kind.as_str())
-            && fault.installed_time.is_some()
+            && fault.was_injected()
             && fault.targets.len() == cluster.nodes().len();
         match fault.healed_time {
             _ if !is_outage => {}
