@@ -21,6 +21,8 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 pub const RECORD: &str = "breakwater-files.jsonl";
+/// The checksums of a run's scenario and pages, until the run has a record.
+pub const EARLY_CHECKSUMS: &str = "breakwater-checksums.jsonl";
 
 /// Only the length of a file counts beyond this many bytes, because a node may leave a huge sparse file.
 const CHECKED_BYTES_MAX: u64 = 256 << 20;
@@ -99,14 +101,15 @@ pub fn exists(folder: &Path) -> bool {
 /// The paths in the record of `folder`, each once, beginning with the record itself. `None` if there is no record.
 pub fn names(folder: &Path) -> Option<Vec<PathBuf>> {
     let mut seen = BTreeSet::new();
-    let names = [RECORD.into()].into_iter().chain(lines::<PathBuf>(folder, b'"')?);
+    let names = [RECORD.into()].into_iter().chain(lines::<PathBuf>(&folder.join(RECORD), b'"')?);
     Some(names.filter(|name| seen.insert(name.clone())).collect())
 }
 
-/// The checksums of each file in the record of `folder`. Version 0.4.0 recorded none.
+/// The checksums of each file in `folder`. Version 0.4.0 recorded none.
 pub fn checksums(folder: &Path) -> BTreeMap<PathBuf, Vec<Checksum>> {
     let mut all = BTreeMap::<_, Vec<_>>::new();
-    for ChecksumLine { path, checksum } in lines(folder, b'{').into_iter().flatten() {
+    let files = [EARLY_CHECKSUMS, RECORD].map(|file| lines(&folder.join(file), b'{'));
+    for ChecksumLine { path, checksum } in files.into_iter().flatten().flatten() {
         all.entry(path).or_default().push(checksum);
     }
     all
@@ -115,6 +118,19 @@ pub fn checksums(folder: &Path) -> BTreeMap<PathBuf, Vec<Checksum>> {
 /// Adds `names` and `checksums` to the record of `folder`, which is created if necessary.
 pub fn append(
     folder: &Path,
+    names: &[impl AsRef<Path>],
+    checksums: &[(PathBuf, Checksum)],
+) -> io::Result<()> {
+    append_to(&folder.join(RECORD), names, checksums)
+}
+
+/// Notes the checksum of a file in a `run` that has no record yet.
+pub fn append_early(run: &Path, name: &Path, checksum: Checksum) -> io::Result<()> {
+    append_to(&run.join(EARLY_CHECKSUMS), &[""; 0], &[(name.to_owned(), checksum)])
+}
+
+fn append_to(
+    file: &Path,
     names: &[impl AsRef<Path>],
     checksums: &[(PathBuf, Checksum)],
 ) -> io::Result<()> {
@@ -128,7 +144,7 @@ pub fn append(
             ChecksumLine { path: name.to_string_lossy().as_ref().into(), checksum: *checksum };
         text += &format!("\n{}", serde_json::to_string(&line)?);
     }
-    File::options().append(true).create(true).open(folder.join(RECORD))?.write_all(text.as_bytes())
+    File::options().append(true).create(true).open(file)?.write_all(text.as_bytes())
 }
 
 /// The nearest folder above the canonical `path` that has a record, and the path below that folder.
@@ -137,9 +153,9 @@ pub fn enclosing(path: &Path) -> Option<(&Path, &Path)> {
     Some((folder, path.trim_prefix(folder)))
 }
 
-/// The valid lines of the record that begin with `first`.
-fn lines<T: DeserializeOwned>(folder: &Path, first: u8) -> Option<Vec<T>> {
-    let bytes = exists(folder).then(|| fs::read(folder.join(RECORD)).unwrap_or_default())?;
+/// The valid lines of `file` that begin with `first`.
+fn lines<T: DeserializeOwned>(file: &Path, first: u8) -> Option<Vec<T>> {
+    let bytes = file.is_file().then(|| fs::read(file).unwrap_or_default())?;
     let lines = bytes.split(|byte| *byte == b'\n').filter(|line| line.first() == Some(&first));
     Some(lines.flat_map(serde_json::from_slice).collect())
 }

@@ -111,7 +111,8 @@ impl CampaignFolders {
 
     /// All campaign folders, newest first, including those that the user has renamed or copied.
     pub fn all(&self) -> Vec<CampaignFolder> {
-        let folders = entries(&self.root, fs::FileType::is_dir).unwrap_or_default();
+        let mut folders = entries(&self.root, fs::FileType::is_dir).unwrap_or_default();
+        folders.retain(|folder| !folder.ends_with(own_files::SAVED));
         let mut campaigns: Vec<CampaignFolder> =
             folders.into_iter().map(|path| CampaignFolder { path }).collect();
         campaigns.sort_by_cached_key(|campaign| Reverse(campaign.creation_order()));

@@ -113,13 +113,17 @@ impl Record {
 /// Writes a page about all executions of a suite, unless the user has changed it. The parent folder of the
 /// executions has no record of files, so each such page ends with its own checksum.
 fn write_page(path: &Path, page: &str) -> anyhow::Result<()> {
-    let is_own = |old: String| {
+    let old = std::fs::read_to_string(path).unwrap_or_default();
+    let is_replaced = match is_intact(&old, HTML) {
+        Some(is_intact) => is_intact,
         // Version 0.4.0 wrote no checksum.
-        let has_footer =
-            || old.contains("<footer>Breakwater") && old.trim_end().ends_with("</html>");
-        is_intact(&old, HTML).unwrap_or_else(has_footer)
+        None if old.contains("<footer>Breakwater") && old.trim_end().ends_with("</html>") => {
+            own_files::save_beside(path, path)?;
+            true
+        }
+        None => path.symlink_metadata().is_err(),
     };
-    if path.symlink_metadata().is_err() || std::fs::read_to_string(path).is_ok_and(is_own) {
+    if is_replaced {
         return Ok(files::write_atomically(path, with_checksum(page, HTML).as_bytes())?);
     }
     output::note(&format!(

@@ -18,6 +18,7 @@ use campaign::executor::folder::INDEX;
 use platform::output;
 use report::file_record::Checksum;
 use report::files;
+use runner::run::records::own_files;
 use runner::usage::BadUsage;
 
 const MARKER: &str = ".breakwater-site";
@@ -97,6 +98,12 @@ pub(super) fn install(draft: &Path, site: &Path) -> anyhow::Result<()> {
             "warning: {} has your changes, so it is not updated",
             site.join(file).display()
         ));
+    }
+    for (file, _) in old.iter().filter(|(file, known)| known.is_empty() && is_reachable(site, file))
+    {
+        if checksum(site.join(file)) != checksum(draft.join(file)) {
+            own_files::save_beside(site, &site.join(file))?;
+        }
     }
     let mut after = changed;
     after.extend(
@@ -217,6 +224,19 @@ mod tests {
             assert_eq!(export(site.path(), &["index.html"]).unwrap(), ["1.md", "index.html"]);
         }
         assert_eq!(changed.map(|file| fs::read_to_string(file).unwrap()), ["mine"; 2]);
+    }
+
+    #[test]
+    fn a_page_without_a_checksum_is_saved_outside_of_the_site() {
+        let outer = tempfile::tempdir().unwrap();
+        let site = outer.path().join("site");
+        let pages = ["hunt/1.md", "index.html"];
+        write(&site, &pages);
+        pages.iter().for_each(|page| fs::write(site.join(page), "mine").unwrap());
+        fs::write(site.join(MARKER), format!("{HEADING}hunt/1.md\nindex.html\n")).unwrap();
+        assert_eq!(export(&site, &["index.html"]).unwrap(), ["index.html"]);
+        let saved = outer.path().join(own_files::SAVED).join("site");
+        assert_eq!(pages.map(|page| fs::read_to_string(saved.join(page)).unwrap()), ["mine"; 2]);
     }
 
     #[test]

@@ -145,8 +145,8 @@ pub fn create_run_folder(
         // The harness inside reads the file, so the name of the run would be an input of the world.
         World::Sealed => "The faults of a simulated run.".to_owned(),
     };
-    Scenario::new(about, kept, scenario::steps(&options.plan))
-        .write(&run_folder.file(scenario::FILE))?;
+    let text = Scenario::new(about, kept, scenario::steps(&options.plan)).text();
+    own_files::write(&run_folder.file(scenario::FILE), text.as_bytes())?;
     Ok((run_folder, info))
 }
 

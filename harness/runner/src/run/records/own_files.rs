@@ -11,24 +11,31 @@
 //! A path is recorded before its file is written, so a kill leaves no unknown file behind. Only a run
 //! writes its record when it ends. Until then, and for runs of version 0.3.0, `run_files` tells its files.
 //!
-//! This file lists and removes files; `changes` detects edits, and `writing` writes around the user's files.
+//! A document (a scenario or a page) gets its checksum only from the bytes that Breakwater writes, never from
+//! what it finds on the disk later. A document without a checksum is saved before it is replaced or deleted.
+//!
+//! This file lists and removes files; `changes` detects edits, `writing` writes around the user's files, and
+//! `saved` keeps the documents without a checksum.
 
 mod changes;
 mod released;
+mod saved;
 #[cfg(test)]
 mod tests;
 mod writing;
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::path::{Component, Path, PathBuf};
 
 use anyhow::Context;
 pub use report::file_record::RECORD;
-use report::file_record::{self, Checksum, exists as has_record, names as read};
+use report::file_record::{self, Checksum, EARLY_CHECKSUMS, exists as has_record, names as read};
 
 pub use self::changes::{record_contents, split_changed};
 use self::released::of_released_campaign;
+pub use self::saved::{SAVED, save_beside};
 pub use self::writing::{
     check_unchanged, create_output, edit, move_in, remove_file, usual_name, write, write_json,
     write_new, write_state,
@@ -83,28 +90,34 @@ pub fn add_written(folder: &Path, name: &Path) -> anyhow::Result<()> {
 /// Gives the run of this process a record of all its files, as its last step. That replaces a record which `report`
 /// has written while the run was under way.
 pub fn record_own_run(run: &Path) {
+    let mut written = file_record::checksums(run);
+    written.retain(|name, _| saved::is_document(name));
     let _ = fs::remove_file(run.join(RECORD));
-    record_files(run, Vec::new());
+    record_files(run, written);
 }
 
 /// Gives a run that was cut off a record of all its files, unless it has one. Files that appear later are the user's.
 pub fn record_run(run: &Path) {
     if !has_record(run) {
-        record_files(run, changes::edited_by_time(run));
+        record_files(run, changes::Contents::read(run).0);
     }
 }
 
-fn record_files(run: &Path, edited: Vec<PathBuf>) {
+/// Lists the files of `run`, with the checksums that are `known` and those of the files that are no documents.
+fn record_files(run: &Path, known: BTreeMap<PathBuf, Vec<Checksum>>) {
     let mut files = Vec::new();
     walk(run, run, &mut files);
     let names = files.iter().flat_map(|file| file.path().strip_prefix(run).map(Path::to_owned));
-    if append(run, &Vec::from_iter(names)).is_err() {
+    let names = Vec::from_iter(names.filter(|name| name != EARLY_CHECKSUMS));
+    let known = known.iter().flat_map(|(name, all)| all.iter().map(|it| (name.clone(), *it)));
+    if file_record::append(run, &names, &Vec::from_iter(known)).is_err() {
         // Without a record the names of the files count, which misses fewer than a part of the list.
         let _ = fs::remove_file(run.join(RECORD));
         return;
     }
-    // Without checksums the times of the files count.
-    let _ = changes::add_checksums(run, edited);
+    let _ = fs::remove_file(run.join(EARLY_CHECKSUMS));
+    // A file without a checksum counts as unchanged.
+    let _ = changes::add_checksums(run, Vec::new());
 }
 
 /// Gives `copy`, which has some files of the folder `original`, a record of these files and of their new content.
@@ -115,7 +128,8 @@ pub fn record_copy(original: &Path, copy: &Path) -> anyhow::Result<()> {
     names.retain(|name| name == super::KEPT_FILES_POOL || copy.join(name).exists());
     fs::create_dir_all(copy).with_context(|| format!("cannot create {}", copy.display()))?;
     append(copy, &names)?;
-    record_contents(copy).with_context(|| format!("cannot write {}", copy.join(RECORD).display()))
+    changes::record_copied_contents(copy)
+        .with_context(|| format!("cannot write {}", copy.join(RECORD).display()))
 }
 
 /// Gives the folder of a campaign its record, if it has none yet.
@@ -144,6 +158,9 @@ pub fn list_below(folder: &Path) -> Vec<OwnFile> {
 /// empty afterwards.
 pub fn remove(folder: &Path, files: &[OwnFile]) -> anyhow::Result<()> {
     let (unchanged, changed) = split_changed(files);
+    changes::save_unverified(&unchanged)?;
+    // What stays of a run must still be known as the user's when the rest is gone.
+    changed.iter().filter(|file| is_run(&file.owner)).for_each(|file| record_run(&file.owner));
     let (records, others): (Vec<_>, Vec<_>) = unchanged.into_iter().partition(|it| it.is_record());
     others.iter().rev().try_for_each(|file| delete(&file.path(), &file.owner))?;
     // Without its record, a later command would take the user's files in a folder for Breakwater's.

@@ -60,7 +60,8 @@ const PRINTED: [&str; 29] = [
     "workload.json",
     "world.json",
 ];
-const INTERNAL: [&str; 9] = [
+const INTERNAL: [&str; 10] = [
+    report::file_record::EARLY_CHECKSUMS,
     "compose.toml",
     "events.json",
     "halted.json",

@@ -7,13 +7,14 @@ use std::time::{Duration, SystemTime};
 
 use report::file_record::{self, Checksum, RECORD};
 
+use super::saved::{is_document, save};
 use super::{OwnFile, is_folder, is_of_node, is_run};
 
 /// Breakwater writes a scenario or a Markdown page within this time of some other file in its folder.
 const WRITING_TIME: Duration = Duration::from_secs(2);
 
 /// The contents that Breakwater has given to the files of one folder.
-pub(super) struct Contents(BTreeMap<PathBuf, Vec<Checksum>>);
+pub(super) struct Contents(pub(super) BTreeMap<PathBuf, Vec<Checksum>>);
 
 impl Contents {
     pub(super) fn read(folder: &Path) -> Contents {
@@ -29,7 +30,7 @@ impl Contents {
         self.0.get(name).is_some_and(|known| known.contains(&checksum))
     }
 
-    /// False for a file without a checksum, which a process was still writing.
+    /// False for a file without a checksum, which a process was still writing or an older release has written.
     pub(super) fn is_changed(&self, file: &OwnFile) -> bool {
         self.0.contains_key(&file.name)
             && !Checksum::of_path(&file.path()).is_some_and(|now| self.has(&file.name, now))
@@ -44,11 +45,35 @@ pub fn split_changed(files: &[OwnFile]) -> (Vec<&OwnFile>, Vec<&OwnFile>) {
     })
 }
 
-/// Records the present content of the listed files and the nodes' data in `folder` as Breakwater's. Call it
-/// right after the process that wrote them has ended.
+/// Saves the documents among `files` that have no checksum. Call it before they are replaced or deleted.
+pub(super) fn save_unverified(files: &[&OwnFile]) -> io::Result<()> {
+    let mut checksums = BTreeMap::new();
+    for file in files.iter().filter(|file| is_document(&file.name) && file.path().is_file()) {
+        let known =
+            checksums.entry(&file.owner).or_insert_with(|| file_record::checksums(&file.owner));
+        if !known.contains_key(&file.name) {
+            save(&file.path())?;
+        }
+    }
+    Ok(())
+}
+
+/// Records the present content of the listed files and the nodes' data in `folder` as Breakwater's, apart from
+/// documents. Call it right after the process that wrote them has ended.
 pub fn record_contents(folder: &Path) -> io::Result<()> {
+    record_present(folder, |name| !is_document(name))
+}
+
+/// Like [`record_contents`], with the documents, for a `folder` of copies that this process has just made.
+pub(super) fn record_copied_contents(folder: &Path) -> io::Result<()> {
+    record_present(folder, |_| true)
+}
+
+fn record_present(folder: &Path, is_wanted: fn(&Path) -> bool) -> io::Result<()> {
     let known = Contents(file_record::checksums(folder));
-    let mut present = checksums(folder, |name| is_of_node(name) || !is_folder(&folder.join(name)));
+    let mut present = checksums(folder, |name| {
+        is_wanted(name) && (is_of_node(name) || !is_folder(&folder.join(name)))
+    });
     present.retain(|(name, checksum)| !known.has(name, *checksum));
     append(folder, &present)
 }
@@ -62,11 +87,10 @@ pub(super) fn adopt(folder: &Path) -> io::Result<()> {
     add_checksums(folder, edited_by_time(folder))
 }
 
-/// Records the present content of the listed files in `folder`, apart from the `edited` ones.
+/// Records the present content of the listed files in `folder`, apart from documents, and marks the `edited`
+/// documents as the user's.
 pub(super) fn add_checksums(folder: &Path, edited: Vec<PathBuf>) -> io::Result<()> {
-    let mut all = checksums(folder, |name| {
-        folder.join(name).is_file() && !edited.iter().any(|it| it == name)
-    });
+    let mut all = checksums(folder, |name| folder.join(name).is_file() && !is_document(name));
     all.extend(edited.into_iter().map(|name| (name, Checksum::UNKNOWN)));
     append(folder, &all)
 }
@@ -83,7 +107,8 @@ fn checksums(folder: &Path, is_wanted: impl Fn(&Path) -> bool) -> Vec<(PathBuf, 
 
 /// The scenarios and Markdown pages that are younger than all other files in the record of `folder`. In a
 /// record without checksums, only these times show an edit. In a run without a record, only the scenario counts.
-pub(super) fn edited_by_time(folder: &Path) -> Vec<PathBuf> {
+/// Times miss edits, so they choose only what stays in place, and the other documents are saved.
+fn edited_by_time(folder: &Path) -> Vec<PathBuf> {
     let modified = |name: &PathBuf| -> Option<SystemTime> {
         folder.join(name).symlink_metadata().ok().filter(|it| it.is_file())?.modified().ok()
     };

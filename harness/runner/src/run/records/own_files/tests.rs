@@ -1,5 +1,28 @@
 use super::*;
 
+/// A folder with a temporary parent, which gets the saved documents.
+struct Nested {
+    parent: tempfile::TempDir,
+    path: PathBuf,
+}
+
+impl Nested {
+    fn new() -> Nested {
+        let parent = tempfile::tempdir().unwrap();
+        let path = parent.path().join("results");
+        fs::create_dir(&path).unwrap();
+        Nested { parent, path }
+    }
+
+    fn path(&self) -> &Path {
+        &self.path
+    }
+
+    fn saved(&self, name: &str) -> Option<String> {
+        fs::read_to_string(self.parent.path().join(SAVED).join("results").join(name)).ok()
+    }
+}
+
 fn create_files(root: &Path, files: &[&str]) {
     for file in files.iter().map(|file| root.join(file)) {
         fs::create_dir_all(file.parent().unwrap()).unwrap();
@@ -22,7 +45,7 @@ fn left_after_removal(root: &Path) -> Vec<String> {
 
 #[test]
 fn only_recorded_files_are_removed() {
-    let temporary = tempfile::tempdir().unwrap();
+    let temporary = Nested::new();
     let root = temporary.path();
     adopt_campaign(root).unwrap();
     write(&root.join("findings/1.md"), b"").unwrap();
@@ -50,7 +73,7 @@ fn only_recorded_files_are_removed() {
 
 #[test]
 fn a_campaign_without_a_record_loses_only_the_files_that_it_names() {
-    let temporary = tempfile::tempdir().unwrap();
+    let temporary = Nested::new();
     let root = temporary.path();
     create_files(root, &["findings/1.html", "findings/1.md", "terms-7.toml", "runs/a/stderr.txt"]);
     let search = r#"{"command": "explore --plan /x/terms-7.toml", "adapter": "/a-2.toml"}"#;
@@ -63,7 +86,7 @@ fn a_campaign_without_a_record_loses_only_the_files_that_it_names() {
 
 #[test]
 fn a_file_that_the_user_has_added_or_changed_is_not_replaced_moved_or_removed() {
-    let root = tempfile::tempdir().unwrap();
+    let root = Nested::new();
     let path = |name: &str| root.path().join(name);
     let text = |name: &str| fs::read_to_string(path(name)).unwrap();
     adopt_campaign(root.path()).unwrap();
@@ -95,7 +118,7 @@ fn a_file_that_the_user_has_added_or_changed_is_not_replaced_moved_or_removed() 
 
 #[test]
 fn an_edit_by_a_command_does_not_change_the_owner_of_a_file() {
-    let root = tempfile::tempdir().unwrap();
+    let root = Nested::new();
     adopt_campaign(root.path()).unwrap();
     let files =
         ["own.toml", "changed.toml"].map(|name| write(&root.path().join(name), b"").unwrap());
@@ -107,9 +130,81 @@ fn an_edit_by_a_command_does_not_change_the_owner_of_a_file() {
 }
 
 #[test]
-fn the_edited_scenario_of_a_killed_run_stays() {
+fn a_scenario_that_was_edited_before_its_run_had_a_record_stays() {
+    let ends: [fn(&Path); 4] = [
+        |_| (),
+        record_run,
+        record_own_run,
+        |run| {
+            record_run(run);
+            record_own_run(run);
+        },
+    ];
+    for (end, is_edited) in ends.into_iter().flat_map(|end| [(end, false), (end, true)]) {
+        let slot = Nested::new();
+        let run = slot.path().join("1");
+        create(slot.path(), &["1"]).unwrap();
+        create_files(&run, &["run.json"]);
+        let scenario = write(&run.join("scenario.toml"), b"rate = 1").unwrap();
+        if is_edited {
+            fs::write(&scenario, "rate = 7").unwrap();
+        }
+        create_files(&run, &["history.jsonl"]);
+        end(&run);
+        record_contents(&run).unwrap();
+        for _ in 0..2 {
+            delete_recorded_files(slot.path()).unwrap();
+            assert_eq!((scenario.exists(), slot.path().exists()), (is_edited, is_edited));
+        }
+        assert_eq!(slot.saved("1/scenario.toml"), None);
+    }
+}
+
+/// All files have the same age, as after `cp -r`.
+#[test]
+fn a_document_without_a_checksum_is_saved_before_it_is_replaced_or_removed() {
+    let documents =
+        ["findings/1.html", "findings/1.md", "findings/1.toml", "runs/a/1/scenario.toml"];
+    for has_record in [false, true] {
+        let root = Nested::new();
+        let path = |name: &str| root.path().join(name);
+        create_files(root.path(), &["hunt.json", "runs/a/stderr.txt", "runs/a/1/run.json"]);
+        create_files(root.path(), &documents);
+        documents.iter().for_each(|name| fs::write(path(name), "mine").unwrap());
+        if has_record {
+            let names = [&documents[..3], &["hunt.json", "runs/a"]].concat();
+            file_record::append(root.path(), &names, &[]).unwrap();
+        }
+        adopt_campaign(root.path()).unwrap();
+        record_run(&path("runs/a/1"));
+        record_contents(&path("runs/a/1")).unwrap();
+        for content in ["second", "third"] {
+            let written = write(&path("findings/1.md"), content.as_bytes()).unwrap();
+            assert_eq!(written, path("findings/1.md"));
+        }
+        remove_file(&path("findings/1.toml")).unwrap();
+        assert_eq!(left_after_removal(root.path()), [""; 0]);
+        assert!(!root.path().exists());
+        assert_eq!(documents.map(|name| root.saved(name).unwrap()), ["mine"; 4]);
+    }
+}
+
+#[test]
+fn a_saved_document_is_never_replaced() {
+    let root = Nested::new();
+    for content in ["first", "second", "second"] {
+        fs::write(root.path().join("1.md"), content).unwrap();
+        save_beside(root.path(), &root.path().join("1.md")).unwrap();
+        fs::remove_file(root.path().join("1.md")).unwrap();
+    }
+    let second = format!("1.{}.md", Checksum::of(b"second"));
+    assert_eq!(["1.md", &second].map(|name| root.saved(name).unwrap()), ["first", "second"]);
+}
+
+#[test]
+fn the_younger_scenario_of_a_killed_run_without_checksums_stays() {
     for is_recorded in [false, true] {
-        let slot = tempfile::tempdir().unwrap();
+        let slot = Nested::new();
         let run = slot.path().join("1");
         create(slot.path(), &["1"]).unwrap();
         create_files(&run, &["run.json", "scenario.toml"]);
@@ -125,14 +220,15 @@ fn the_edited_scenario_of_a_killed_run_stays() {
 
 #[test]
 fn files_that_stay_in_a_removed_run_also_outlive_its_campaign() {
-    let root = tempfile::tempdir().unwrap();
+    let root = Nested::new();
     adopt_campaign(root.path()).unwrap();
     for (slot, mine) in
         [("a", "notes"), ("b", "set/1/scenario.toml"), ("c", "set/1/nodes/n1/data/x")]
     {
         let slot = root.path().join(slot);
         create(&slot, &["set/1"]).unwrap();
-        create_files(&slot.join("set/1"), &["run.json", "scenario.toml", "nodes/n1/data/wal"]);
+        create_files(&slot.join("set/1"), &["run.json", "nodes/n1/data/wal"]);
+        write(&slot.join("set/1/scenario.toml"), b"").unwrap();
         record_run(&slot.join("set/1"));
         record_contents(&slot.join("set/1")).unwrap();
         fs::write(slot.join(mine), "mine").unwrap();
@@ -149,7 +245,7 @@ fn files_that_stay_in_a_removed_run_also_outlive_its_campaign() {
 
 #[test]
 fn an_edit_is_recognised_in_a_record_without_checksums() {
-    let root = tempfile::tempdir().unwrap();
+    let root = Nested::new();
     let path = |name: &str| root.path().join(name);
     let names = ["1.html", "1.md", "1.toml"];
     create_files(root.path(), &names);
@@ -162,7 +258,7 @@ fn an_edit_is_recognised_in_a_record_without_checksums() {
 
 #[test]
 fn a_damaged_record_leads_to_no_other_file() {
-    let outer = tempfile::tempdir().unwrap();
+    let outer = Nested::new();
     let root = outer.path().join("campaign");
     create_files(outer.path(), &["mine/file", "campaign/runs/notes"]);
     std::os::unix::fs::symlink("../mine", root.join("link")).unwrap();

@@ -13,7 +13,7 @@ use report::files::{self, WriteError};
 use serde::Serialize;
 
 use super::changes::{self, Contents};
-use super::{OwnFile, enclosing_record};
+use super::{OwnFile, enclosing_record, is_run, saved};
 use crate::usage::BadUsage;
 use crate::user_file;
 
@@ -30,7 +30,7 @@ enum Unrecorded {
 }
 
 /// Writes a file atomically, and returns its path. Outside of a folder with a record, as in a run that is under
-/// way, an existing file is replaced.
+/// way, an existing file is replaced, unless it is a document that the user has changed.
 pub fn write(path: &Path, bytes: &[u8]) -> Result<PathBuf, WriteError> {
     write_as(path, bytes, Unrecorded::Breakwater)
 }
@@ -119,7 +119,18 @@ fn write_as(path: &Path, bytes: &[u8], unrecorded: Unrecorded) -> Result<PathBuf
 fn reserve(path: &Path, checksum: Checksum, unrecorded: Unrecorded) -> io::Result<PathBuf> {
     let mut later = versions(path);
     let free = first_free(&mut later, Some(checksum), unrecorded)?;
-    if let Some(OwnFile { owner, name }) = enclosing_record(&free)? {
+    let recorded = enclosing_record(&free)?;
+    let early = if recorded.is_none() { document_of_unrecorded_run(&free) } else { None };
+    if Checksum::of_path(&free).is_some_and(|old| old != checksum) {
+        match recorded.as_ref().or(early.as_ref()) {
+            Some(file) => changes::save_unverified(&[file])?,
+            None => saved::save(&free)?,
+        }
+    }
+    if let Some(OwnFile { owner, name }) = early {
+        file_record::append_early(&owner, &name, checksum)?;
+    }
+    if let Some(OwnFile { owner, name }) = recorded {
         changes::adopt(&owner)?;
         if !Contents::read(&owner).has(&name, checksum) {
             let names = Vec::from_iter((!is_listed(&owner, &name)).then_some(&name));
@@ -156,7 +167,19 @@ fn versions(path: &Path) -> impl Iterator<Item = PathBuf> {
 
 fn remove_own(paths: impl Iterator<Item = PathBuf>) -> io::Result<()> {
     let existing = paths.take_while(|it| it.symlink_metadata().is_ok());
-    existing.filter(|it| !is_users(it, None, Unrecorded::User)).try_for_each(fs::remove_file)
+    for path in existing.filter(|it| !is_users(it, None, Unrecorded::User)) {
+        let file = enclosing_record(&path)?;
+        changes::save_unverified(&Vec::from_iter(&file))?;
+        fs::remove_file(path)?;
+    }
+    Ok(())
+}
+
+/// `path` as a file of its folder, if it is a document and that folder is a run without a record.
+fn document_of_unrecorded_run(path: &Path) -> Option<OwnFile> {
+    let (run, name) = (path.parent()?, path.file_name()?);
+    (saved::is_document(path) && is_run(run) && !file_record::exists(run))
+        .then(|| OwnFile { owner: run.into(), name: name.into() })
 }
 
 /// Whether the user has a file at `path`. Without a record, a file that has the `new` content already is no loss.
@@ -166,9 +189,9 @@ fn is_users(path: &Path, new: Option<Checksum>, unrecorded: Unrecorded) -> bool 
             Ok(Some(file)) => {
                 !is_listed(&file.owner, &file.name) || Contents::read(&file.owner).is_changed(&file)
             }
-            _ => {
-                unrecorded == Unrecorded::User && (new.is_none() || Checksum::of_path(path) != new)
-            }
+            _ if unrecorded == Unrecorded::User => new.is_none() || Checksum::of_path(path) != new,
+            _ => document_of_unrecorded_run(path)
+                .is_some_and(|file| Contents::read(&file.owner).is_changed(&file)),
         }
 }
 
