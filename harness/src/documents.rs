@@ -145,7 +145,7 @@ fn runs_have_the_exit_codes_and_checks_of_the_page() {
     assert_eq!(codes_of_page, codes_of_runs);
 
     let pages = [RUNS, include_str!("../../docs/guides/unknown.md")].concat();
-    for check in report::checklist::OF_RUN {
+    for check in report::checklist::OF_RUN.iter().map(|row| row.name) {
         assert!(pages.contains(&format!("`{check}")), "no page names the check {check}");
     }
 }

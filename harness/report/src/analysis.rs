@@ -9,7 +9,7 @@ use workloads::checker::{Check, CounterexampleOperation, Verdict};
 use workloads::history::Event;
 
 use crate::assertions::Assertions;
-use crate::checklist::{ASSERTIONS, BASELINE, CONTROL, CONTROL_FILE, CRASH};
+use crate::checklist::{ASSERTIONS, CONTROL, CONTROL_FILE};
 use crate::effects::RunEffects;
 use crate::exit_code::{Exit, Tally};
 use crate::metrics::script_fields::ScriptFields;
@@ -96,23 +96,16 @@ pub fn analyze_with_metrics<'a>(
         checks.push(run_checks::nothing_judged());
     }
     let assertions = folder.map(Assertions::read).unwrap_or_default();
-    checks.push(run_checks::check_complete(run, facts));
-    if run.checklist.has(ASSERTIONS) || assertions.are_reported() {
-        checks.push(assertions.check());
-    }
-    checks.push(run_checks::check_faults(run, &fault_counts, faults));
-    if !run_checks::requested_kinds(run).is_empty() {
-        checks.push(run_checks::exercised_under_fault(run, &windows, &operations));
-    }
-    if run.checklist.has(BASELINE) {
-        checks.push(measurement.baseline_check());
-    }
-    // The harness does not see the processes and logs of an external cluster.
-    let sees_nodes = run.system != "external" || !facts.node_findings.is_empty();
-    if sees_nodes && checks.iter().all(|check| check.name != CRASH) {
-        checks.push(run_checks::check_crash(facts, folder.map(node_log::count_log_lines)));
-    }
-    checks.extend(measurement.limit_checks(run));
+    checks.extend(run_checks::from_files(&run_checks::RunData {
+        folder,
+        recording,
+        measurement: &measurement,
+        operations: &operations,
+        fault_counts: &fault_counts,
+        windows: &windows,
+        assertions: &assertions,
+        made: &checks,
+    }));
 
     let operations = operations::measured_operations(operations);
     let counts = measure::function_counts(&operations);

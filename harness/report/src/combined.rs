@@ -94,7 +94,11 @@ pub(crate) fn read_checks<'de, D: Deserializer<'de>>(stored: D) -> Result<Vec<Ch
             _ => check,
         }
     };
-    Ok(Vec::deserialize(stored)?.into_iter().map(upgraded).collect())
+    Ok(Vec::deserialize(stored)?
+        .into_iter()
+        .map(upgraded)
+        .map(crate::checklist::with_stored_omission)
+        .collect())
 }
 
 #[cfg(test)]

@@ -109,7 +109,7 @@ pub(crate) fn excuse_starved(
         &mut recovery.summary,
         "not measured: the harness was starved of CPU time".into(),
     );
-    Some(Check { reason, ..Check::new("starved", Verdict::Unknown, seen) })
+    Some(Check { reason, ..Check::new(crate::checklist::STARVED, Verdict::Unknown, seen) })
 }
 
 /// Counts the operations that began after this time and succeeded, and names their nodes.

@@ -2,17 +2,82 @@
 //! verdict has a meaning.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use record::{FaultOutcome, FaultRecord};
 use workloads::checker::{Check, Verdict};
 use workloads::history::EventKind;
 
-use crate::checklist::{COMPLETE, EXERCISED_UNDER_FAULT as NAME};
-use crate::node_log::LogCounts;
+use crate::assertions::Assertions;
+use crate::checklist::{
+    self, ASSERTIONS, BASELINE, COMPLETE, CRASH, EXERCISED_UNDER_FAULT as NAME, FAULTS, Made,
+};
+use crate::metrics::{Measurement, Recording};
+use crate::node_log::{self, LogCounts};
 use crate::numbers::{FaultCounts, FaultWindow};
 use crate::operations::TimedOperation;
 use crate::results::{RunFacts, RunInfo};
 use crate::words;
+
+/// What the checks see of a run.
+pub(crate) struct RunData<'a> {
+    pub(crate) folder: Option<&'a Path>,
+    pub(crate) recording: Recording<'a>,
+    pub(crate) measurement: &'a Measurement<'a>,
+    pub(crate) operations: &'a [TimedOperation<'a>],
+    pub(crate) fault_counts: &'a [FaultCounts],
+    pub(crate) windows: &'a [FaultWindow],
+    pub(crate) assertions: &'a Assertions,
+    /// The checks that the runner has made.
+    pub(crate) made: &'a [Check],
+}
+
+/// The checks that the files of a run are enough for.
+pub(crate) fn from_files(data: &RunData<'_>) -> Vec<Check> {
+    let of_row = |row: &checklist::RunCheck| match row.made {
+        Made::FromFiles(check) => check(data),
+        Made::ByRunner | Made::Last => Vec::new(),
+    };
+    checklist::OF_RUN.iter().flat_map(of_row).collect()
+}
+
+pub(crate) fn complete(data: &RunData<'_>) -> Vec<Check> {
+    vec![check_complete(data.recording.run, data.recording.facts)]
+}
+
+pub(crate) fn assertions(data: &RunData<'_>) -> Vec<Check> {
+    let applies = data.recording.run.checklist.has(ASSERTIONS) || data.assertions.are_reported();
+    Vec::from_iter(applies.then(|| data.assertions.check()))
+}
+
+pub(crate) fn faults(data: &RunData<'_>) -> Vec<Check> {
+    vec![check_faults(data.recording.run, data.fault_counts, data.recording.faults)]
+}
+
+pub(crate) fn under_fault(data: &RunData<'_>) -> Vec<Check> {
+    let run = data.recording.run;
+    let has_faults = !requested_kinds(run).is_empty();
+    Vec::from_iter(has_faults.then(|| exercised_under_fault(run, data.windows, data.operations)))
+}
+
+pub(crate) fn baseline(data: &RunData<'_>) -> Vec<Check> {
+    let is_listed = data.recording.run.checklist.has(BASELINE);
+    Vec::from_iter(is_listed.then(|| data.measurement.baseline_check()))
+}
+
+pub(crate) fn crash(data: &RunData<'_>) -> Vec<Check> {
+    let Recording { run, facts, .. } = data.recording;
+    // The harness does not see the processes and logs of an external cluster.
+    let sees_nodes = run.system != "external" || !facts.node_findings.is_empty();
+    if !sees_nodes || data.made.iter().any(|check| check.name == CRASH) {
+        return Vec::new();
+    }
+    vec![check_crash(facts, data.folder.map(node_log::count_log_lines))]
+}
+
+pub(crate) fn limits(data: &RunData<'_>) -> Vec<Check> {
+    Vec::from_iter(data.measurement.limit_checks(data.recording.run))
+}
 
 /// The requested kinds of fault; empty for `none`.
 pub(crate) fn requested_kinds(run: &RunInfo) -> Vec<&str> {
@@ -27,7 +92,7 @@ pub(crate) fn requested_kinds(run: &RunInfo) -> Vec<&str> {
 }
 
 /// The check `complete`: unknown if the user stopped the run, or if it ended at a crash.
-pub(crate) fn check_complete(run: &RunInfo, facts: &RunFacts) -> Check {
+fn check_complete(run: &RunInfo, facts: &RunFacts) -> Check {
     let length = words::duration(facts.end.saturating_sub(facts.workload_start));
     let (verdict, summary) = match &facts.proved {
         _ if facts.interrupted => {
@@ -43,14 +108,10 @@ pub(crate) fn check_complete(run: &RunInfo, facts: &RunFacts) -> Check {
 
 /// The check `faults`: unknown if the effect of a requested kind was never confirmed, or the event of
 /// a step never came.
-pub(crate) fn check_faults(
-    run: &RunInfo,
-    counts: &[FaultCounts],
-    records: &[FaultRecord],
-) -> Check {
+fn check_faults(run: &RunInfo, counts: &[FaultCounts], records: &[FaultRecord]) -> Check {
     let requested = requested_kinds(run);
     if requested.is_empty() {
-        return check("faults", Verdict::Valid, "no faults were requested".to_owned(), None);
+        return check(FAULTS, Verdict::Valid, "no faults were requested".to_owned(), None);
     }
     let installed = |kind: &str| {
         counts.iter().any(|counts| (counts.kind == kind || kind == "all") && counts.installed > 0)
@@ -88,9 +149,9 @@ pub(crate) fn check_faults(
         reason: fault.reason.as_deref(),
     }));
     if misses.is_empty() {
-        return check("faults", Verdict::Valid, summary, None);
+        return check(FAULTS, Verdict::Valid, summary, None);
     }
-    check("faults", Verdict::Unknown, summary, Some(misses_text(&misses)))
+    check(FAULTS, Verdict::Unknown, summary, Some(misses_text(&misses)))
 }
 
 fn has_episodes(run: &RunInfo) -> bool {
@@ -163,7 +224,7 @@ fn misses_text(misses: &[Miss<'_>]) -> String {
 
 /// The check `exercised-under-fault`: unknown if no operation ran under some requested kind of
 /// fault, or none succeeded from then on.
-pub(crate) fn exercised_under_fault(
+fn exercised_under_fault(
     run: &RunInfo,
     windows: &[FaultWindow],
     operations: &[TimedOperation<'_>],
@@ -245,11 +306,10 @@ fn union_length(windows: &[&FaultWindow]) -> u64 {
 
 /// The check `crash`: invalid if a node exited by itself, or logged a panic or a fatal line, or a child
 /// process crashed.
-pub(crate) fn check_crash(facts: &RunFacts, logs: Option<LogCounts>) -> Check {
+fn check_crash(facts: &RunFacts, logs: Option<LogCounts>) -> Check {
     match facts.node_findings.as_slice() {
         [] if facts.final_heal.is_none() && facts.interrupted => {
-            let reason = "the run ended before the nodes were examined".to_owned();
-            check("crash", Verdict::Unknown, "not checked".to_owned(), Some(reason))
+            checklist::not_checked(CRASH, "the run ended before the nodes were examined")
         }
         [] => {
             let mut summary =
@@ -261,11 +321,11 @@ pub(crate) fn check_crash(facts: &RunFacts, logs: Option<LogCounts>) -> Check {
                     summary += &format!("; not counted as violations: {count}");
                 }
             }
-            check("crash", Verdict::Valid, summary, None)
+            check(CRASH, Verdict::Valid, summary, None)
         }
-        [only] => check("crash", Verdict::Invalid, only.clone(), None),
+        [only] => check(CRASH, Verdict::Invalid, only.clone(), None),
         [first, rest @ ..] => check(
-            "crash",
+            CRASH,
             Verdict::Invalid,
             format!(
                 "{first} (and {})",

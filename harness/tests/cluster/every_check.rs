@@ -180,7 +180,7 @@ fn verdicts(situation: Situation) -> BTreeMap<String, String> {
 
 fn every_check_has_a_row() {
     let rows = BTreeSet::from_iter(table().iter().map(|row| row.check));
-    let checks = BTreeSet::from_iter(OF_RUN.into_iter().chain(["linearizable"]));
+    let checks = BTreeSet::from_iter(OF_RUN.iter().map(|row| row.name).chain(["linearizable"]));
     assert_eq!(rows, checks);
     let tests = crate::tests();
     for Row { broken, no_evidence, healthy, .. } in table() {

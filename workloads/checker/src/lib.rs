@@ -78,6 +78,16 @@ pub enum Verdict {
     Invalid,
 }
 
+/// Why a check does without evidence.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Omission {
+    /// The check never got its turn, or had nothing to look at.
+    NotChecked,
+    /// The check may stay unknown, and does not decide the verdict.
+    Waived,
+}
+
 /// The result of a checker.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Check {
@@ -97,6 +107,9 @@ pub struct Check {
     /// For a violation without a counterexample, such as an outage: its time, in nanoseconds of the history.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub span: Option<std::ops::Range<u64>>,
+    /// Set if an unknown verdict is not the result of a check that looked for evidence.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub omission: Option<Omission>,
     /// Number of judged keys, by verdict.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub partitions: Option<PartitionCounts>,
@@ -142,6 +155,7 @@ impl Check {
             summary,
             reason: None,
             span: None,
+            omission: None,
             partitions: None,
             counterexamples: Vec::new(),
             anomalies: Vec::new(),

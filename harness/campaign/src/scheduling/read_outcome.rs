@@ -9,8 +9,7 @@ use report::assertions::Assertions;
 use report::results::{ADAPTER_FILE, LIMITS};
 use report::{disk_losses, recorded_run, terminal};
 use runner::failure::{
-    AGREEMENT, ASSERTIONS, COMMANDS, CRASH, DURABILITY, Evidence, Failure, FaultEffects, HARNESS,
-    RECOVERY, START, Signature, TERMS, USAGE, is_limit, title,
+    CRASH, Evidence, Failure, FaultEffects, HARNESS, START, Signature, USAGE, is_limit, title,
 };
 use runner::run::command_line::scenario_command;
 use runner::run::simulation::repetition;
@@ -205,22 +204,13 @@ fn describe(folder: &Path, failure: &Failure, faults: &[FaultRecord]) -> RunFail
 
 /// The guarantee that a failure of `check` violates, in the run in `folder`.
 fn guarantee(folder: &Path, check: &str) -> &'static str {
+    if let Some(row) = report::checklist::row(check) {
+        return row.guarantee;
+    }
     let expected = ::check::promise::expectations_of_run(folder).unwrap_or_default();
-    if let Some(expected) = expected.iter().find(|expected| expected.property == check) {
-        return checker(expected.model, Some(expected.property))
-            .map_or("The model of the workload explains every result.", |checker| checker.about);
-    }
-    match check {
-        COMMANDS => "Every test command that ends by itself exits with 0.",
-        ASSERTIONS => "The assertions inside the nodes and the client programs hold.",
-        RECOVERY => "After the last fault, every node serves clients again and catches up.",
-        START => "The cluster starts with every setting that its adapter file offers.",
-        AGREEMENT => "All nodes, across their restarts, log the same value for a key.",
-        DURABILITY => "In the end, every acknowledged write is on every node.",
-        TERMS => "A term has at most one leader.",
-        _ if is_limit(check) => "The system serves within its limits.",
-        _ => "Nodes keep running, and agree on their state.",
-    }
+    let expected = expected.iter().find(|expected| expected.property == check);
+    let checker = expected.and_then(|it| checker(it.model, Some(it.property)));
+    checker.map_or("The model of the workload explains every result.", |checker| checker.about)
 }
 
 fn read_observations(folder: &Path) -> Observations {

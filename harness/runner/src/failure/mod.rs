@@ -30,15 +30,12 @@ pub use self::evidence::{
 pub use self::faults_and_settings::FaultsAndSettings;
 pub use self::signature::{ANY, PANICKED, Signature, without_numbers};
 pub use self::trigger::Trigger;
+pub(crate) use report::checklist::ENDS;
 pub use report::checklist::{
-    AGREEMENT, ASSERTIONS, CLUSTER, COMMANDS, CRASH, DURABILITY, PROGRESS as SPIN, REPLICAS, TERMS,
+    AGREEMENT, ASSERTIONS, CLUSTER, COMMANDS, CRASH, DURABILITY, PROGRESS as SPIN, RECOVERY,
+    REPLICAS, START, TERMS,
 };
-pub(crate) use report::checklist::{ENDS, STARVED};
 pub use stacks::Stack;
-
-/// The [`Signature::check`] of a failed recovery, and of a cluster that did not start.
-pub const RECOVERY: &str = "recovery";
-pub const START: &str = "start";
 
 /// The check of a rule of `[logs.agree]` is named by this prefix and the rule's name. Its failure has the
 /// check [`AGREEMENT`], and the rule as its [`Signature::name`].
@@ -79,7 +76,7 @@ pub(crate) const VANISHED_WRITE: &str = "vanished-write";
 /// Whether the check named `check` examines the history of a workload, as `linearizable` does and
 /// `crash` does not.
 pub(crate) fn is_history_check(check: &str) -> bool {
-    !report::checklist::OF_RUN.contains(&report::checklist::kind(check))
+    !report::checklist::is_of_run(check)
 }
 
 /// Whether the check named `check` compares a metric with a threshold given by `--limit`.

@@ -7,10 +7,7 @@ use nemesis::FaultClass;
 use record::FaultRecord;
 use report::words;
 
-use crate::failure::{
-    AGREEMENT, ANY, ASSERTIONS, COMMANDS, CRASH, Failure, IMPOSSIBLE_RESULT, RECOVERY, REPLICAS,
-    SPIN, START, Signature, TERMS, is_limit,
-};
+use crate::failure::{ANY, CRASH, Failure, IMPOSSIBLE_RESULT, RECOVERY, Signature};
 
 /// Maximum number of characters that a title quotes from a message of the system under test.
 const QUOTE_MAX: usize = 90;
@@ -142,16 +139,10 @@ pub fn of(failure: &Failure, faults: &[FaultRecord]) -> String {
         return format!("{error}{place}: crash{child}{node}{faults}");
     }
     let what = match (signature.check.as_str(), signature.anomaly.as_deref()) {
-        (CRASH, _) => format!("Crash{}", node("of")),
-        (START, _) => format!("No start{}", node("of")),
-        (RECOVERY, _) => format!("No recovery{}", node("of")),
-        (REPLICAS, _) => "Replicas differ".to_owned(),
-        (TERMS, _) => "Two leaders of one term".to_owned(),
-        (AGREEMENT, _) => "Nodes disagree".to_owned(),
-        (ASSERTIONS, _) => "Failed assertion".to_owned(),
-        (COMMANDS, _) => "Failed test command".to_owned(),
-        (SPIN, _) => format!("Endless loop{place}{}", node("on")),
-        (check, _) if is_limit(check) => format!("Missed {check}"),
+        (check, _) if let Some(title) = report::checklist::row(check).and_then(|row| row.title) => {
+            let title = title.replace("{of}", &node("of")).replace("{on}", &node("on"));
+            title.replace("{place}", &place).replace("{check}", check)
+        }
         (_, Some(IMPOSSIBLE_RESULT)) => {
             let operation = failure.wrong_operation().map(|it| format!(" of a {}", it.f));
             format!("Impossible result{}{}", operation.unwrap_or_default(), node("on"))

@@ -6,7 +6,7 @@ pub mod test_commands;
 
 use check::promise::{self, Part};
 use nemesis::record::FaultRecord;
-use report::checklist::{self, NOT_CHECKED};
+use report::checklist;
 use report::effects::RunEffects;
 use report::results::RunFacts;
 use workloads::checker::{Budget, Check, Verdict};
@@ -31,8 +31,7 @@ pub fn checks(
         if events.iter().all(|event| event.kind != EventKind::Ok) {
             // Every property holds for operations that all failed.
             for check in checks.iter_mut().filter(|check| check.verdict == Verdict::Valid) {
-                *check =
-                    checklist::unknown_check(&check.name, NOT_CHECKED, "no operation succeeded");
+                *check = checklist::not_checked(&check.name, "no operation succeeded");
             }
         }
         let effects = effects.of(part.workload.name);

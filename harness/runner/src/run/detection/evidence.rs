@@ -5,19 +5,18 @@ use std::path::Path;
 
 use nemesis::FaultClass;
 use record::FaultRecord;
-use report::checklist::{CRASH, DISK_SPACE, DURABILITY, EXERCISED, NOT_CHECKED};
+use report::checklist::{self, DISK_SPACE, DURABILITY, EXERCISED, WhenUnknown};
 use report::exit_code::Exit;
 use report::numbers::RecoveryOutcome;
 use report::recorded_run::{self, RecordedRun};
 use report::results::{ADAPTER_FILE, Results, RunInfo};
 use systems::own_load::is_final_check;
-use workloads::checker::{Check, Verdict};
+use workloads::checker::{Check, Omission, Verdict};
 use workloads::history::EventKind;
 
 use crate::failure::{
-    ASSERTIONS, CLUSTER, COMMANDS, ENDS, EarlyFailure, Evidence, Failure, FaultsAndSettings,
-    HARNESS, InconclusiveCheck, InconclusiveKind, RECOVERY, RunConditions, STARVED, Signature,
-    is_history_check,
+    COMMANDS, EarlyFailure, Evidence, Failure, FaultsAndSettings, HARNESS, InconclusiveCheck,
+    InconclusiveKind, RECOVERY, RunConditions, Signature,
 };
 use crate::run::records::{CHOSEN_SETTINGS, SETTINGS};
 use crate::run::spec::unusual::unusual_options;
@@ -158,7 +157,9 @@ fn has_hung_command(run: &Path) -> bool {
 /// replace the run.
 fn inconclusive_checks(results: &Results) -> Vec<InconclusiveCheck> {
     let of_check = |check: &Check| {
-        let is_checker = is_history_check(&check.name) || check.name == ASSERTIONS;
+        let row = checklist::row(&check.name);
+        let when_unknown = row.map_or(WhenUnknown::UndecidedIfExamined, |row| row.when_unknown);
+        let is_checker = when_unknown == WhenUnknown::UndecidedIfExamined;
         let workload = check.workload.as_deref();
         let is_idle = |other: &Check| {
             other.name == EXERCISED
@@ -176,23 +177,17 @@ fn inconclusive_checks(results: &Results) -> Vec<InconclusiveCheck> {
             }
             Verdict::Valid | Verdict::Invalid => return None,
             // A check that never got its turn has seen nothing. The reason is a failure of its own.
-            Verdict::Unknown if check.summary == NOT_CHECKED => InconclusiveKind::NothingTested,
-            Verdict::Unknown if is_checker && !had_nothing => InconclusiveKind::Undecided,
-            // The service that has ended may have crashed, and a node may have crashed by itself.
-            Verdict::Unknown if [ENDS, CRASH].contains(&check.name.as_str()) => {
-                InconclusiveKind::Undecided
+            Verdict::Unknown if check.omission == Some(Omission::NotChecked) => {
+                InconclusiveKind::NothingTested
             }
-            // Another run cannot show that this cluster had formed, or would have recovered.
-            Verdict::Unknown if [CLUSTER, STARVED].contains(&check.name.as_str()) => {
-                InconclusiveKind::Undecided
-            }
-            // The full disk may have hidden a violation, or may be blamed for a real one.
-            Verdict::Unknown if check.name == DISK_SPACE => InconclusiveKind::Undecided,
-            // A stopped run does not wait for final reads that fail.
-            Verdict::Unknown if check.name == "final-reads" && results.facts.interrupted => {
-                InconclusiveKind::Undecided
-            }
-            Verdict::Unknown => InconclusiveKind::NothingTested,
+            Verdict::Unknown => match when_unknown {
+                WhenUnknown::Undecided => InconclusiveKind::Undecided,
+                WhenUnknown::UndecidedIfExamined if !had_nothing => InconclusiveKind::Undecided,
+                WhenUnknown::UndecidedIfStopped if results.facts.interrupted => {
+                    InconclusiveKind::Undecided
+                }
+                _ => InconclusiveKind::NothingTested,
+            },
         };
         let reason = check.with_workload(check.reason.as_ref().unwrap_or(&check.summary));
         Some(InconclusiveCheck {

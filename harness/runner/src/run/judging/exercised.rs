@@ -13,7 +13,7 @@ use workloads::history::effect::Effects;
 use workloads::history::{Event, EventKind};
 use workloads::workload::Workload;
 
-const NAME: &str = "exercised";
+const NAME: &str = report::checklist::EXERCISED;
 /// Without a fault, at least one in this many operations must succeed. A contended lock, or a system in which only the
 /// leader serves, rightly refuses most.
 const OPERATIONS_PER_SUCCESS_MAX: usize = 50;
@@ -62,7 +62,7 @@ pub(crate) fn beside_others(
     };
     let summary = "no operation ran while a fault was active".to_owned();
     (!windows.is_empty() && !windows.iter().any(has_met))
-        .then(|| Check::new("exercised-under-fault", Verdict::Unknown, summary))
+        .then(|| Check::new(report::checklist::EXERCISED_UNDER_FAULT, Verdict::Unknown, summary))
 }
 
 fn gap(

@@ -119,7 +119,8 @@ fn check(before: &Versions, after: &Versions, restarted: &[NodeId]) -> Check {
         Some(_) => format!("{node} stayed at {old}"),
         None => format!("{node} was at {old} and does not answer"),
     });
-    let mut check = Check::new("upgrade", Verdict::Valid, told.collect::<Vec<_>>().join(", "));
+    let mut check =
+        Check::new(report::checklist::UPGRADE, Verdict::Valid, told.collect::<Vec<_>>().join(", "));
     if before.iter().all(|(node, old)| after.get(node).is_none_or(|new| new == old)) {
         let came_back = |node| before.contains_key(node) && after.contains_key(node);
         let reason = if restarted.is_empty() {

@@ -1,10 +1,6 @@
 //! Fixes the list of a run's checks, from its options alone. Pure, apart from one environment variable.
 
-use report::checklist::{
-    AGREEMENT, ASSERTIONS, BASELINE, CLIENTS, CLUSTER, COMMANDS, COMPLETE, CONTROL, CRASH,
-    Checklist, DURABILITY, ENDS, EVENTS, EXERCISED, EXERCISED_UNDER_FAULT, FAULTS, FINAL_READS,
-    LEADERS, LIMIT, LIMITS, PROGRESS, REPLICAS, TERMS, UPGRADE,
-};
+use report::checklist::{self, COMPLETE, CONTROL, CRASH, Checklist, LIMIT, LIMITS, RunTraits};
 use report::metrics::Limit;
 
 use super::resolved::ResolvedRun;
@@ -53,53 +49,54 @@ impl ResolvedRun {
     }
 
     fn required_checks(&self) -> Vec<String> {
-        let (spec, system) = (&self.spec, self.adapter_file());
-        let runs_nodes = system.external.is_none();
-        if spec.control.is_some() {
+        if self.spec.control.is_some() {
             return [CONTROL, COMPLETE, CRASH].map(str::to_owned).into();
         }
-        let own_load = system.has_own_load();
-        let has_faults = !self.faults.is_empty() || !self.plan.is_empty();
+        let mut names = Vec::new();
+        for expected in self.parts.iter().flat_map(|part| part.expectations()) {
+            if !names.iter().any(|name| name == expected.property) {
+                names.push(expected.property.to_owned());
+            }
+        }
+        names.extend(checklist::listed_checks(&self.traits()));
+        names
+    }
+
+    fn traits(&self) -> RunTraits {
+        let (spec, system) = (&self.spec, self.adapter_file());
+        let runs_nodes = system.external.is_none();
         let services = system.services(spec.nodes);
         let served = services.iter().filter(|it| it.is_served).flat_map(|it| &it.nodes).count();
         // The probe only looks for violations.
         let is_full = !spec.rate_probe;
-        let has_operations = self.parts.iter().any(|part| !part.workload.required.is_empty());
-        let has_durability = self.parts.iter().any(|part| ObjectKind::of(part.workload).is_some());
-        let table = [
-            (DURABILITY, has_durability),
-            (EXERCISED, has_operations),
-            (FINAL_READS, !own_load),
-            (COMMANDS, own_load),
-            (ASSERTIONS, own_load),
-            (CLIENTS, !own_load && system.protocol().is_none()),
-            (COMPLETE, true),
-            (FAULTS, true),
-            (EXERCISED_UNDER_FAULT, has_faults),
-            (BASELINE, has_faults && !own_load),
-            (EVENTS, spec.near.is_some() && spec.is_simulated()),
-            (CRASH, runs_nodes),
-            (PROGRESS, spec.is_simulated()),
-            (ENDS, system.has_services()),
-            (TERMS, !own_load && system.has_true_terms() != Some(false)),
-            (REPLICAS, spec.nodes > 1 && system.tells_states()),
+        let mut limits = Vec::from_iter(spec.limits.iter().map(Limit::to_string));
+        let mut agreement_rules = Vec::new();
+        if is_full {
+            limits.extend(system.limits().iter().cloned());
+        }
+        if is_full && runs_nodes {
+            agreement_rules.extend(system.log_rules().agreement_rules().keys().cloned());
+        }
+        let workloads = || self.parts.iter().map(|part| part.workload);
+        RunTraits {
+            has_clients: !system.has_own_load(),
+            has_client_programs: !system.has_own_load() && system.protocol().is_none(),
+            has_required_operations: workloads().any(|it| !it.required.is_empty()),
+            has_visible_writes: workloads().any(|it| ObjectKind::of(it).is_some()),
+            has_faults: !self.faults.is_empty() || !self.plan.is_empty(),
+            runs_nodes,
+            is_simulated: spec.is_simulated(),
+            has_near_steps: spec.near.is_some(),
+            has_services: system.has_services(),
+            may_have_true_terms: system.has_true_terms() != Some(false),
+            has_comparable_replicas: spec.nodes > 1 && system.tells_states(),
             // A built-in system checks its members when it starts.
-            (CLUSTER, is_full && self.adapter.is_some() && !own_load && served > 1),
-            (LEADERS, spec.final_reads == FinalReads::EachLeader),
-            (UPGRADE, spec.upgrade_to.is_some()),
-            (CONTROL, self.needs_control()),
-        ];
-        let of_run = table.into_iter().filter_map(|(name, applies)| applies.then_some(name));
-        let properties = self.parts.iter().flat_map(|part| part.expectations());
-        let mut names: Vec<String> =
-            properties.map(|it| it.property).chain(of_run).map(str::to_owned).collect();
-        let rules = system.log_rules().agreement_rules().keys().filter(|_| runs_nodes && is_full);
-        names.extend(rules.map(|rule| format!("{AGREEMENT} {rule}")));
-        let of_system = system.limits().iter().filter(|_| !spec.rate_probe).cloned();
-        let limits = spec.limits.iter().map(Limit::to_string).chain(of_system);
-        names.extend(limits.map(|limit| format!("{LIMIT} {limit}")));
-        let mut seen = std::collections::BTreeSet::new();
-        names.retain(|name| seen.insert(name.clone()));
-        names
+            has_unproved_cluster: is_full && self.adapter.is_some() && served > 1,
+            reads_under_each_leader: spec.final_reads == FinalReads::EachLeader,
+            has_upgrade: spec.upgrade_to.is_some(),
+            needs_control: self.needs_control(),
+            agreement_rules,
+            limits,
+        }
     }
 }

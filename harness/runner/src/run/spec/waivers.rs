@@ -12,7 +12,11 @@ pub fn parse_waiver(name: &str) -> Result<String, &'static str> {
     let is_known = match name.split_once(':') {
         Some((kind, _)) => ["case", CONTROL, "command"].contains(&kind),
         None if [COMPLETE, LIMIT].contains(&name) => false,
-        None => OF_RUN.contains(&name) || OF_COMMANDS.contains(&name) || fault_kind(name).is_ok(),
+        None => {
+            OF_RUN.iter().any(|row| row.name == name)
+                || OF_COMMANDS.contains(&name)
+                || fault_kind(name).is_ok()
+        }
     };
     is_known.then(|| name.to_owned()).ok_or(
         "expected a fault, a check such as cluster, limits, budget, sometimes, sealed-runs, \

@@ -3,78 +3,50 @@
 //! Each listed check starts as unknown. Only evidence changes that, or a waiver that the result names.
 //! So a check that never got its turn, for example because the cluster was down, cannot pass by its absence.
 
-use std::collections::BTreeMap;
+mod table;
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use workloads::checker::{Check, Verdict};
+use workloads::checker::{Check, Omission, Verdict};
 
-pub const AGREEMENT: &str = "agree";
-pub const ASSERTIONS: &str = "assertions";
-pub const BASELINE: &str = "baseline";
-pub const CLIENTS: &str = "clients";
-pub const CLUSTER: &str = "cluster";
-pub const COMMANDS: &str = "commands";
-pub const COMPLETE: &str = "complete";
-pub const CONTROL: &str = "control";
-pub const CRASH: &str = "crash";
-pub const DISK_SPACE: &str = "disk-space";
-pub const DURABILITY: &str = "durability";
-pub const ENDS: &str = "ends";
-pub const EVENTS: &str = "events";
-pub const EXERCISED: &str = "exercised";
-pub const EXERCISED_UNDER_FAULT: &str = "exercised-under-fault";
-pub const EXPIRY: &str = "expiry";
-pub const FAULTS: &str = "faults";
-pub const FINAL_READS: &str = "final-reads";
-pub const LEADERS: &str = "leaders";
-pub const LIMIT: &str = "limit";
-pub const PROGRESS: &str = "progress";
-pub const RATE_PROBE: &str = "rate-probe";
-pub const REPLICAS: &str = "replicas";
-pub const STARVED: &str = "starved";
-pub const TERMS: &str = "terms";
-pub const TRACED: &str = "traced";
-pub const UPGRADE: &str = "upgrade";
-
-/// The kinds of check that look at the run itself. Any other check looks at the history of a workload,
-/// and has the name of its property, such as `linearizable`.
-pub const OF_RUN: [&str; 27] = [
-    AGREEMENT,
-    ASSERTIONS,
-    BASELINE,
-    CLIENTS,
-    CLUSTER,
-    COMMANDS,
-    COMPLETE,
-    CONTROL,
-    CRASH,
-    DISK_SPACE,
-    DURABILITY,
-    ENDS,
-    EVENTS,
-    EXERCISED,
-    EXERCISED_UNDER_FAULT,
-    EXPIRY,
-    FAULTS,
-    FINAL_READS,
-    LEADERS,
-    LIMIT,
-    PROGRESS,
-    RATE_PROBE,
-    REPLICAS,
-    STARVED,
-    TERMS,
-    TRACED,
-    UPGRADE,
-];
+pub use self::table::*;
 
 /// The waiver for all checks of the kind [`LIMIT`].
 pub const LIMITS: &str = "limits";
 /// The file in which a negative control says what it saw. A run that has this file was broken on purpose.
 pub const CONTROL_FILE: &str = "control.json";
-/// The summary of a listed check that the run never made.
-pub const NOT_CHECKED: &str = "not checked";
+/// The summary of a check that the run never made.
+const NOT_CHECKED: &str = "not checked";
+/// The start of the reason of a waived check.
 const WAIVED: &str = "waived: ";
+
+/// The row of the check or failure `name`, such as `limit p99 under 1s`. `None` for the check of a history.
+pub fn row(name: &str) -> Option<&'static RunCheck> {
+    OF_RUN.iter().chain(OF_CLUSTER).find(|row| row.name == kind(name))
+}
+
+/// Whether `name` is that of a check in [`OF_RUN`].
+pub fn is_of_run(name: &str) -> bool {
+    OF_RUN.iter().any(|row| row.name == kind(name))
+}
+
+/// The names of the checks in [`OF_RUN`] that a run with these traits has, each once.
+pub fn listed_checks(run: &RunTraits) -> Vec<String> {
+    let mut names = Vec::new();
+    for row in OF_RUN {
+        match row.listed {
+            Listed::If(applies) if applies(run) => names.push(row.name.to_owned()),
+            Listed::ForEach(texts) => {
+                names.extend(texts(run).iter().map(|text| format!("{} {text}", row.name)));
+            }
+            Listed::If(_) | Listed::Never => {}
+        }
+    }
+    let mut seen = BTreeSet::new();
+    names.retain(|name| seen.insert(name.clone()));
+    names
+}
 
 /// The kind of a check, for example `limit` for `limit p99 under 1s`.
 pub fn kind(name: &str) -> &str {
@@ -91,15 +63,32 @@ pub fn unknown_check(name: &str, summary: impl Into<String>, reason: impl Into<S
     Check { reason: Some(reason.into()), ..Check::new(name, Verdict::Unknown, summary.into()) }
 }
 
+/// A check that the run never made, for this `reason`.
+pub fn not_checked(name: &str, reason: impl Into<String>) -> Check {
+    Check { omission: Some(Omission::NotChecked), ..unknown_check(name, NOT_CHECKED, reason) }
+}
+
 /// Marks an unknown check as waived. `why` names the waiver, for example `--waive cluster`.
 pub fn mark_waived(check: Check, why: &str) -> Check {
     let summary = check.reason.clone().unwrap_or_else(|| check.summary.clone());
-    Check { summary, reason: Some(format!("{WAIVED}{why}")), ..check }
+    let reason = Some(format!("{WAIVED}{why}"));
+    Check { summary, reason, omission: Some(Omission::Waived), ..check }
 }
 
 fn is_waived(check: &Check) -> bool {
-    check.verdict == Verdict::Unknown
-        && check.reason.as_ref().is_some_and(|reason| reason.starts_with(WAIVED))
+    check.verdict == Verdict::Unknown && check.omission == Some(Omission::Waived)
+}
+
+/// Converts a stored check. Earlier releases had no field `omission`, and told it by their sentences.
+pub(crate) fn with_stored_omission(mut check: Check) -> Check {
+    if check.verdict == Verdict::Unknown && check.omission.is_none() {
+        if check.reason.as_ref().is_some_and(|reason| reason.starts_with(WAIVED)) {
+            check.omission = Some(Omission::Waived);
+        } else if check.summary == NOT_CHECKED {
+            check.omission = Some(Omission::NotChecked);
+        }
+    }
+    check
 }
 
 /// The checks that a run must pass. Empty in the runs of releases that had no such list.
@@ -132,17 +121,13 @@ impl Checklist {
         made.extend(self.earlier.iter().cloned());
         // A checker may name its check after its anomaly, such as `long-fork`, and not after the property.
         // The properties of a history are checked together, so one such check stands for all.
-        let is_of_history = |name: &str| !OF_RUN.contains(&kind(name));
+        let is_of_history = |name: &str| !is_of_run(name);
         let has_history = made.iter().any(|check| is_of_history(&check.name));
         for name in self.required.iter().filter(|name| !(has_history && is_of_history(name))) {
             if made.iter().all(|check| check.name != *name) {
                 let reason = "the run did not get as far as this check";
                 let is_waived = self.waiver_of(name).is_some();
-                made.push(unknown_check(
-                    name,
-                    NOT_CHECKED,
-                    if is_waived { NOT_CHECKED } else { reason },
-                ));
+                made.push(not_checked(name, if is_waived { NOT_CHECKED } else { reason }));
             }
         }
         let apply = |check: Check| match self.waiver_of(&check.name) {
@@ -182,6 +167,23 @@ mod tests {
             |made| Vec::from_iter(list.reconcile_checks(made).0.iter().map(|it| it.verdict));
         assert_eq!(verdicts(vec![Check::new("long-fork", Valid, String::new())]), [Valid]);
         assert_eq!(verdicts(Vec::new()), [Unknown]);
+    }
+
+    #[test]
+    fn a_row_is_found_by_the_kind_of_its_check_and_listed_once() {
+        let limits = vec!["p99 under 1s".to_owned(); 2];
+        let listed = listed_checks(&RunTraits { has_clients: true, limits, ..Default::default() });
+        assert_eq!(listed, [FINAL_READS, COMPLETE, FAULTS, "limit p99 under 1s"]);
+        let rows = [&listed[3], RECOVERY, "linearizable"].map(|name| row(name).map(|it| it.name));
+        assert_eq!(rows, [Some(LIMIT), Some(RECOVERY), None]);
+    }
+
+    #[test]
+    fn the_sentences_of_an_earlier_release_tell_why_a_check_was_omitted() {
+        let read = |summary, reason| with_stored_omission(unknown_check("a", summary, reason));
+        assert_eq!(read("b", "waived: --waive a").omission, Some(Omission::Waived));
+        assert_eq!(read("not checked", "b").omission, Some(Omission::NotChecked));
+        assert_eq!(read("b", "c").omission, None);
     }
 
     #[test]
