@@ -65,6 +65,7 @@ const INNER: [Inner; 5] = [
             &["process"],
             &["prepare"],
             &["combined"],
+            &["load_source"],
             &["fail_fast"],
             &["logs"],
             &["read_only"],

@@ -276,7 +276,7 @@ pub fn crash_points(runs: &ChildRuns, args: &CrashPointsSpec) -> anyhow::Result<
         .iter()
         .map(|it| EntryReport::new(it, it.mismatch_reason(subject.name(), &BTreeMap::new())));
     campaign.journal.entry_reports.extend(reports);
-    campaign.request.expected.has_own_load = subject.adapter_file.has_own_load();
+    campaign.request.expected.expect_system(&subject.adapter_file);
     let untested = &mut campaign.request.untested;
     untested.waived.extend(args.waivers.names());
     let can_run = untested.check_run(&Machine::probe(Some(&folder))?, &spec, &subject.adapter_file);

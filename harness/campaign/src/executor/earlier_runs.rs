@@ -22,8 +22,7 @@ const NOT_STARTED: &str = "failed the check `start`";
 /// Executes the preceding runs, and gives `run` their checks and its rate. Returns false if the user stopped them. Must
 /// be called while the process has one thread.
 pub fn execute_earlier_runs(run: &mut ResolvedRun) -> anyhow::Result<bool> {
-    let needs_rate =
-        run.spec.lacks_rate && run.adapter.is_some() && !run.adapter_file().has_own_load();
+    let needs_rate = run.spec.lacks_rate && run.adapter.is_some();
     let needs_control = run.needs_control() && run.checklist().waiver_of(CONTROL).is_none();
     // A traced run has no verdict that a control could support.
     if !needs_rate && !needs_control || run.spec.crash_stacks {

@@ -85,14 +85,13 @@ impl Running {
         // system.
         let cpu = || runner::host::cpu_time_of_tree(child.id(), simulation::is_harness_inside);
         let sample = ProgressSnapshot::read(&self.out.join(LATEST), cpu);
-        // One test command may compute for minutes before it succeeds.
-        let has_operations = || {
+        let is_steady = || {
             ResolvedRun::resolve(self.job.spec.clone())
-                .is_ok_and(|run| !run.adapter_file().has_own_load())
+                .is_ok_and(|run| run.load_source().is_steady())
         };
         let hang =
             sample.and_then(|sample| Some((self.progress.detect_hang(sample)?, sample.time)));
-        self.hang = hang.filter(|_| has_operations());
+        self.hang = hang.filter(|_| is_steady());
     }
 
     /// Whether the run asks other runs to pause, because its cluster has missed a time limit and is

@@ -30,10 +30,15 @@ impl Observations {
         *self == Observations::default()
     }
 
+    /// Notes that the runs are those of `system`.
+    pub fn expect_system(&mut self, system: &Adapter) {
+        self.has_own_load |= system.has_own_load();
+    }
+
     /// Lists the test commands of a workload with no executions yet, so that the campaign notices a
     /// command that never runs. Runs of `case` can execute these commands.
     pub fn expect(&mut self, system: &Adapter, workload: &str, case: &str) {
-        self.has_own_load |= system.has_own_load();
+        self.expect_system(system);
         system.test_commands(workload).for_each(|name| self.test_commands.expect(name, case));
     }
 

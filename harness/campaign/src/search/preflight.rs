@@ -12,6 +12,7 @@ use platform::output;
 use record::program;
 use report::exit_code::Exit;
 use runner::failure::{CRASH, Evidence, FaultEffects, RECOVERY, SPIN};
+use runner::run::load_source;
 use runner::run::nodes::cluster::{REPORT_INTERVAL, WAITING};
 use runner::run::prepare::fit::refusal_reason;
 use runner::run::simulation::repetition;
@@ -269,7 +270,7 @@ fn attempt(
     }
     let mut attempt = Attempt::new(command, out, &run);
     // Services without assertions can still crash.
-    attempt.works |= plan.space.adapter_file.has_own_load() && attempt.is_made;
+    attempt.works |= attempt.is_made && !load_source::of(&plan.space.adapter_file).is_steady();
     if !attempt.evidence.failures.is_empty() || attempt.evidence.was_disk_too_full() {
         let finished = FinishedRun {
             spec: &spec,

@@ -315,7 +315,7 @@ impl Space {
 
     /// Whether each operation passes through a user's program, which costs more than a built-in client.
     pub(super) fn has_client_program(&self) -> bool {
-        self.adapter_file.protocol().is_none() && !self.adapter_file.has_own_load()
+        runner::run::load_source::of(&self.adapter_file).has_client_programs(&self.adapter_file)
     }
 
     /// Whether the adapter file has values for this option.

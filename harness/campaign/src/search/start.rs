@@ -94,8 +94,7 @@ pub fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
     note_omitted_faults(&space.omitted_faults);
     let applying = leave_out_triggers(&accepted, &mut space, &mut state)?;
     let mut plan = plan(spec, &subject, space, &state)?;
-    plan.common.stops_at_crash =
-        !accepted.accepts_a_crash_in(&state.system) && !subject.adapter_file.has_own_load();
+    plan.common.stops_at_crash = !accepted.accepts_a_crash_in(&state.system);
     preflight::check(&plan)?;
     for remark in subject.adapter_file.remarks() {
         output::note(&format!("note: {}", output::one_line(&remark)));

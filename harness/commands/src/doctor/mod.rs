@@ -10,6 +10,7 @@
 //! that fails ends the attempts at the parts that depend on it.
 
 mod checklist;
+mod load;
 mod machine;
 mod nodes;
 mod operations;
@@ -105,13 +106,7 @@ impl DoctorArgs {
         spec.programs.clone_from(&self.programs);
         spec.without_operations =
             adapter_file.hunt().options.get("without-operations").map(|names| names.join(","));
-        if adapter_file.has_own_load() {
-            // This control begins by running each test command once.
-            let workload = ResolvedRun::resolve(spec.clone())?.first().workload;
-            return ResolvedRun::resolve(controls::of_workload(workload, &spec, true)?);
-        }
-        // With `hold`, the check `cluster` restarts the nodes that it has killed.
-        ResolvedRun::resolve(spec.rate(RATE).duration(LOAD).hold(true))
+        load::of(adapter_file).short_run(spec)
     }
 }
 
@@ -137,9 +132,10 @@ pub fn run(args: &DoctorArgs) -> anyhow::Result<Tally> {
     let workloads = words::format_count(adapter_file.offered_workloads().len() as u64, "workload");
     checklist.pass("file", &format!("the system {} with {workloads}", adapter_file.name()));
     adapter_file.remarks().iter().for_each(|remark| checklist.note("file", remark));
-    if adapter_file.translation().is_some() || adapter_file.has_own_load() {
-        adapter_file.describe_roles().iter().for_each(|role| checklist.note("role", role));
-    }
+    load::of(&adapter_file)
+        .roles(&adapter_file)
+        .iter()
+        .for_each(|role| checklist.note("role", role));
     if !machine::check(&checklist, &adapter_file, &RunSpec::default().platform(args.platform))? {
         output::result("\nnot tried: this machine cannot run the system\n");
         return Ok(Verdict::Unknown.into());
@@ -326,12 +322,7 @@ impl Trials<'_> {
 
     fn list_run(&mut self, trial: &Trial, tried: &Tried) -> Result<(), Halted> {
         let Trials { checklist, seen, .. } = self;
-        let name = trial.options.first().workload.name;
-        let works = match trial.adapter_file.has_own_load() {
-            true => operations::list_commands(checklist, trial, tried, &mut seen.listed),
-            false => checklist
-                .check(&format!("workload {name}"), || operations::check_workload(trial, tried)),
-        };
+        let works = load::of(&trial.adapter_file).list(checklist, trial, tried, &mut seen.listed);
         if works.is_err() {
             return if trial.cluster.has_crashed_node() { works } else { Ok(()) };
         }

@@ -4,15 +4,14 @@ use std::time::Duration;
 
 use nemesis::NodeControl;
 use platform::NodeId;
-use runner::run::prepare::resolved::ResolvedRun;
 use systems::{AdminAction, MemberChange, MemberRole, Members, Operator};
-use workloads::generator::GeneratorOptions;
 
 use super::checklist::{Checklist, Failure, Halted};
+use super::load;
 use super::trial::Trial;
 
 /// Time in which a command must have had its effect. It is repeated until then.
-const EFFECT_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const EFFECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The commands act on the first group of a system that has several.
 const GROUP: u32 = 0;
 
@@ -77,32 +76,12 @@ fn members(trial: &Trial) -> Result<Members, String> {
     trial.control.members(GROUP).map_err(|error| error.to_string())
 }
 
-/// Sends a few operations of the workload to `node`, and ignores their results.
-async fn add_writes(trial: &Trial, node: NodeId) {
-    const OPERATIONS: usize = 20;
-    let ResolvedRun { concurrency, seed, spec, .. } = &trial.options;
-    let options = GeneratorOptions { concurrency: *concurrency, keys: 1, seed: *seed };
-    let mut generator = trial.adapter_file.generator(trial.options.first().workload, &options);
-    let mut client = trial.client(node);
-    let send = async {
-        for _ in 0..OPERATIONS {
-            client.open().await?;
-            client.invoke(&generator.next(0), spec.operation_timeout).await;
-        }
-        Ok::<(), String>(())
-    };
-    let _ = tokio::time::timeout(EFFECT_TIMEOUT, send).await;
-}
-
 fn snapshot(trial: &Trial) -> Result<String, Failure> {
     let node = leader(trial)?;
     let taken = trial.retry(EFFECT_TIMEOUT, || {
         // A system may refuse a snapshot until there are new writes, which a run always has.
-        give(trial, AdminAction::Snapshot { node }).inspect_err(|_| {
-            if !trial.adapter_file.has_own_load() {
-                trial.block_on(add_writes(trial, node));
-            }
-        })
+        give(trial, AdminAction::Snapshot { node })
+            .inspect_err(|_| load::of(&trial.adapter_file).add_writes(trial, node))
     });
     taken.map(|_| format!("{node} took a snapshot")).map_err(|reason| {
         Failure::new(reason)

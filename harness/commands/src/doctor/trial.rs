@@ -51,7 +51,7 @@ const NOT_READY_HINT: &str = "the client says that the node does not serve; its 
 
 /// The parts of a start, in the order in which they depend on each other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Stage {
+pub(super) enum Stage {
     Start,
     Init,
     Open,
@@ -60,8 +60,6 @@ enum Stage {
 }
 
 impl Stage {
-    const ALL: [Stage; 5] = [Stage::Start, Stage::Init, Stage::Open, Stage::Status, Stage::Leader];
-
     fn part(self) -> &'static str {
         match self {
             Stage::Start => "node.start",
@@ -198,7 +196,8 @@ impl Trial {
             Err(error) => Some(self.diagnose(&error)),
         };
         let works = |stage: &Stage| failed.as_ref().is_none_or(|(failed, _)| failed != stage);
-        for stage in Stage::ALL.into_iter().take_while(works).filter(|_| is_first) {
+        let stages = super::load::of(&self.adapter_file).stages();
+        for stage in stages.iter().copied().take_while(works).filter(|_| is_first) {
             if let Some(seen) = self.success(stage) {
                 checklist.pass(stage.part(), &seen);
             }
@@ -221,7 +220,6 @@ impl Trial {
                 (!self.is_external()).then_some(seen)
             }
             Stage::Init => self.adapter_file.has_init().then(|| "ended with status 0".to_owned()),
-            _ if self.adapter_file.has_own_load() => None,
             Stage::Open => Some("for every node".to_owned()),
             Stage::Status => Some("every node answers".to_owned()),
             Stage::Leader => {

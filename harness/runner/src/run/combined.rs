@@ -12,6 +12,8 @@ use systems::Adapter;
 use workloads::registry;
 use workloads::workload::{REVISIONS, Workload};
 
+use crate::run::load_source;
+
 /// The names of the workloads in a value of `--workload`.
 pub fn workload_names(workload: &str) -> impl Iterator<Item = &str> {
     // A program may have added a workload with such a name.
@@ -51,28 +53,19 @@ pub(super) fn reason_to_run_alone(
     adapter_file: &Adapter,
     workload: &Workload,
 ) -> Option<&'static str> {
-    if adapter_file.has_own_load() {
-        Some("one run uses one test template")
+    if let Some(reason) =
+        load_source::of(adapter_file).reason_for_fixed_keys(adapter_file, workload)
+    {
+        Some(reason)
     } else if adapter_file.uses_option("workload") {
         Some(
             "the adapter file starts its nodes for a single workload, chosen by `options.workload`",
         )
     } else if workload.name == REVISIONS.name {
         Some("it compacts the history of all keys, and reads the revision of the whole store")
-    } else if adapter_file.has_one_object(workload.name) {
-        Some(
-            "its operations have no key, so they cannot be separated from those of other workloads",
-        )
-    } else if is_added(workload) {
-        Some("it is a custom workload, so the keys that it uses are unknown")
     } else {
         None
     }
-}
-
-/// Whether the workload is neither built in nor that of an adapter file.
-pub(super) fn is_added(workload: &Workload) -> bool {
-    !workload.is_built_in() && registry::workload(workload.name).is_some()
 }
 
 /// Adds the parts of a combined run to the options of its `run.json`.

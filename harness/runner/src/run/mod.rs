@@ -22,6 +22,7 @@ mod fail_fast;
 mod finished;
 pub mod judging;
 pub mod load;
+pub mod load_source;
 pub mod logs;
 pub mod nodes;
 pub mod phases;

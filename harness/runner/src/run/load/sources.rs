@@ -105,9 +105,7 @@ pub(in crate::run) fn scheduler(
 fn needs_fresh_keys(run: &ResolvedRun, workload: &Workload) -> bool {
     let adapter_file = run.adapter_file();
     adapter_file.external.is_some()
-        && !adapter_file.has_own_load()
-        && !adapter_file.has_one_object(workload.name)
-        && !combined::is_added(workload)
+        && run.load_source().reason_for_fixed_keys(&adapter_file, workload).is_none()
 }
 
 /// The workload of each worker.

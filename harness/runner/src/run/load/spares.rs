@@ -18,7 +18,7 @@ use workloads::checker::Guarantee;
 use workloads::history::effect::continues_session;
 use workloads::workload::{Expectation, Interface};
 
-use crate::run::combined;
+use crate::run::load_source;
 use crate::run::prepare::resolved::ResolvedRun;
 use crate::run::spec::{SpareClients, World};
 
@@ -75,10 +75,9 @@ impl Spares {
         let has_spares = spec.spares == SpareClients::Auto
             && spec.concurrency == 0
             && (rate > 0.0 && rate <= RATE_MAX)
-            && !run.adapter_file().has_own_load()
             && !run.setup.as_ref().is_some_and(lacks_room_for_spares)
             // Its generator may count on one open operation for each worker.
-            && !combined::is_added(part.workload)
+            && !load_source::is_added(part.workload)
             && !holds_session(part)
 && copes_with_open_writes(part);
         let scaled = |cheap: InFlightLimit| {

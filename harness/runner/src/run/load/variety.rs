@@ -15,7 +15,7 @@ use workloads::history::effect::Effects;
 use workloads::history::{Event, EventKind, Value};
 use workloads::workload::{Interface, Workload};
 
-use crate::run::combined;
+use crate::run::load_source;
 
 /// The fractions of a kind of operation that may be kept: for an essential kind, and (below) for any other.
 const ESSENTIAL_SHARES: &[f64] = &[1.0, 1.0, 0.5, 0.25];
@@ -44,7 +44,7 @@ pub(super) fn vary(
     effects: Effects,
     seed: u64,
 ) -> Box<dyn Generator> {
-    if combined::is_added(workload) {
+    if load_source::is_added(workload) {
         return generator;
     }
     let mut rng = ChaCha8Rng::seed_from_u64(seed);

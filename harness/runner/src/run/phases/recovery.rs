@@ -30,7 +30,6 @@ use crate::run::load::runner::{Dispatcher, RunnerError};
 use crate::run::nodes::cluster::Cluster;
 use crate::run::nodes::positions::catch_up;
 use crate::run::prepare::resolved::ResolvedRun;
-use crate::run::process::overtime;
 
 /// Pause between recovery probes of one node.
 const POLL: Duration = Duration::from_millis(50);
@@ -171,48 +170,6 @@ pub(in crate::run) async fn measure_services(
         recovery.time = Some(waited + began.elapsed());
     }
     await_stability(system, cluster, options, recovery).await;
-}
-
-/// Gives a cluster that has missed its limit the time that a busy machine has taken from it, and the
-/// `--election-limit` if it has no leader. If that does not help, the failures at the first limit count.
-pub(super) async fn allow_more_time(
-    system: &dyn System,
-    cluster: &Cluster,
-    dispatcher: &mut Dispatcher,
-    options: &ResolvedRun,
-    healed: Instant,
-    faults: &[FaultRecord],
-    recovery: &mut Recovery,
-) -> Result<(), RunnerError> {
-    let election = options.spec.election_limit.filter(|_| cluster.known_leaders().is_empty());
-    let fair = recovery.limit.max(election.unwrap_or_default());
-    let mut longer = options.clone();
-    while recovery.time.is_none_or(|time| time > recovery.limit) {
-        let limit = overtime::extend(healed, fair);
-        if limit <= recovery.limit || cluster.has_crashed_node() {
-            break;
-        }
-        let waited = recovery.time.unwrap_or_else(|| healed.elapsed());
-        if waited > limit {
-            break;
-        }
-        recovery.limit = limit;
-        if recovery.time.is_none() {
-            longer.spec.recovery_limit = limit;
-            let mut again = Recovery::new(&longer);
-            if options.adapter_file().has_own_load() {
-                measure_services(system, cluster, &longer, waited, &mut again).await;
-            } else {
-                measure(system, cluster, dispatcher, &longer, waited, Some(faults), &mut again)
-                    .await?;
-            }
-            if again.time.is_some() {
-                *recovery = again;
-            }
-        }
-    }
-    overtime::end();
-    Ok(())
 }
 
 /// Waits until the nodes stay up. The wait counts for the recovery only up to the last start that a node has needed.

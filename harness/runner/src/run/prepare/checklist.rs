@@ -39,12 +39,12 @@ impl ResolvedRun {
     }
 
     /// Whether only a negative control can show that the load and the faults of this run reach the user's
-    /// system. Without faults, the operations of a client are evidence enough.
+    /// system.
     pub fn needs_control(&self) -> bool {
         self.adapter.as_ref().is_some_and(|adapter| {
             adapter.external.is_none()
                 && self.spec.control.is_none()
-                && (adapter.has_own_load() || !self.plan.is_empty())
+                && self.load_source().needs_control(!self.plan.is_empty())
         })
     }
 
@@ -79,8 +79,6 @@ impl ResolvedRun {
         }
         let workloads = || self.parts.iter().map(|part| part.workload);
         RunTraits {
-            has_clients: !system.has_own_load(),
-            has_client_programs: !system.has_own_load() && system.protocol().is_none(),
             has_required_operations: workloads().any(|it| !it.required.is_empty()),
             has_visible_writes: workloads().any(|it| ObjectKind::of(it).is_some()),
             has_faults: !self.faults.is_empty() || !self.plan.is_empty(),
@@ -97,6 +95,7 @@ impl ResolvedRun {
             needs_control: self.needs_control(),
             agreement_rules,
             limits,
+            ..self.load_source().traits(&system)
         }
     }
 }

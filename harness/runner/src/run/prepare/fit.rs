@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use nemesis::fault::{FAULTS, FaultKind, Requirement, split_faults};
+use nemesis::fault::{FAULTS, FaultKind, split_faults};
 use nemesis::faults::{MEMBERSHIP, SNAPSHOT, TRANSFER, WIPE};
 use systems::{Adapter, Operator};
 use workloads::history::Value;
@@ -56,8 +56,8 @@ pub fn missing_fault(adapter_file: &Adapter, kind: &FaultKind) -> Option<&'stati
     if kind.needs_adapter() && adapter_file.own_faults().is_empty() {
         return Some("it needs a [[fault]]");
     }
-    if adapter_file.has_own_load() && kind.requirements.contains(&Requirement::Clients) {
-        return Some("it needs a client");
+    if let Some(reason) = crate::run::load_source::of(adapter_file).missing_fault(kind) {
+        return Some(reason);
     }
     if adapter_file.has_services() && !nemesis::aim::can_have(kind, &adapter_file.services(0)) {
         return Some("too many nodes are exempt from this fault by `spare` in the adapter file");

@@ -22,11 +22,12 @@ use super::operation_limits::Limits;
 use super::plans::{
     allows_pace, default_interval, drawn_plan, plan_options, with_named_variants, written_plan,
 };
-use super::services::{self, fit_to_own_load};
+use super::services;
 use super::subject::Subject;
 use crate::run::World;
 use crate::run::combined;
 use crate::run::fail_fast::FailFast;
+use crate::run::load_source::{self, LoadSource};
 use crate::run::prepare::near;
 use crate::run::spec::random_seed;
 use crate::run::spec::search_path;
@@ -136,9 +137,8 @@ impl ResolvedRun {
         if spec.snapshot_entries == adapter_file.default_snapshot_entries() {
             spec.snapshot_entries = 0;
         }
-        if adapter_file.has_own_load() && spec.workload == RunSpec::default().workload {
-            spec.workload = adapter_file.offered_workloads()[0].name.to_owned();
-        }
+        let load = load_source::of(adapter_file);
+        load.choose_workload(&mut spec, adapter_file);
         let workloads = workloads(&spec, &subject)?;
         let mut faults = parse_faults(&spec.faults).map_err(|error| BadUsage(error.to_string()))?;
         let all_faults = is_all(&faults);
@@ -150,12 +150,9 @@ impl ResolvedRun {
             spec.property = only.property.map(str::to_owned);
         }
         spec.nodes = adapter_file.fixed_nodes().unwrap_or(spec.nodes);
-        if adapter_file.has_own_load() {
-            fit_to_own_load(&mut spec, adapter_file)?;
-            // Test commands do not show when the system has reacted.
-            if spec.interval.is_zero() {
-                spec.interval = default_interval(&spec);
-            }
+        load.fit_options(&mut spec, adapter_file)?;
+        if spec.interval.is_zero() && !load.is_steady() {
+            spec.interval = default_interval(&spec);
         }
         check_faults(&faults, &spec, adapter_file)?;
         if spec.world == World::Sealed {
@@ -231,12 +228,16 @@ impl ResolvedRun {
     /// Whether the system's reactions postpone the steps. Episodes and an ending need their planned times.
     pub(crate) fn is_paced(&self) -> bool {
         let has_own_times = self.spec.episodes || self.final_restart_index().is_some();
-        self.spec.paced && !has_own_times && !self.adapter_file().has_own_load()
+        self.spec.paced && !has_own_times && self.load_source().is_steady()
     }
 
     /// The adapter file of the system, whether it is built in or a file.
     pub fn adapter_file(&self) -> Arc<Adapter> {
         self.adapter.clone().or_else(|| systems::adapter_file(self.system.name)).unwrap_or_default()
+    }
+
+    pub fn load_source(&self) -> &'static dyn LoadSource {
+        load_source::of(&self.adapter_file())
     }
 
     /// Number of log entries between two snapshots of a node.
@@ -320,11 +321,8 @@ impl ResolvedRun {
 
     /// Time limits of operations. The wall-clock limit is longer if clients may be paused.
     pub fn operation_time_limits(&self) -> Limits {
-        let running = match self.adapter_file().has_own_load() {
-            // Its client ends a command.
-            true => self.longest_load() + self.time_of_services(),
-            false => self.spec.operation_timeout,
-        };
+        let timeout = self.load_source().operation_timeout(&self.spec);
+        let running = timeout.unwrap_or_else(|| self.longest_load() + self.time_of_services());
         if self.has_requirement(Requirement::Clients) {
             Limits { running, total: running + self.spec.time_limit }
         } else {
@@ -438,9 +436,7 @@ fn workloads(spec: &RunSpec, subject: &Subject) -> Result<Vec<&'static Workload>
     let mut workloads = Vec::new();
     for name in combined::workload_names(&spec.workload) {
         let workload = subject.workload(name)?;
-        if !subject.adapter_file.has_own_load() {
-            promise::check_models(workload).map_err(BadUsage)?;
-        }
+        load_source::of(&subject.adapter_file).check_workload(workload)?;
         let left_out = spec.without_operations.as_deref();
         workloads.push(super::fit::without_operations(&subject.adapter_file, workload, left_out)?);
     }

@@ -1,46 +1,12 @@
-//! Fits a run to a system of several services, and to one that brings its own load.
+//! Fits a run to a system of several services.
 
 use std::time::Duration;
 
 use nemesis::aim::exposures;
 use nemesis::spec::FaultSpec;
-use systems::Adapter;
 use systems::service::Service;
 
 use super::resolved::ResolvedRun;
-use crate::run::RunSpec;
-use crate::run::spec::FinalReads;
-use crate::usage::BadUsage;
-
-/// Workers for each node with test commands: enough for the most drivers at once, and an `anytime_`.
-const WORKERS_OF_A_NODE: usize = 6;
-/// Without commands, an operation waits for an assertion. The next one must follow at once, or a short
-/// fault between the two would count as untested.
-const OBSERVER_RATE: f64 = 100.0;
-
-/// Replaces the options of a load that test commands do not have.
-pub(super) fn fit_to_own_load(spec: &mut RunSpec, adapter_file: &Adapter) -> Result<(), BadUsage> {
-    if spec.read_only_nodes > 0 || spec.fail_fast || spec.final_reads == FinalReads::EachLeader {
-        return Err(BadUsage(
-            "--read-only-nodes, --fail-fast and --final-reads need a client in the adapter file"
-                .to_owned(),
-        ));
-    }
-    spec.concurrency = (WORKERS_OF_A_NODE * adapter_file.served_nodes(spec.nodes))
-        .try_into()
-        .map_err(|_| BadUsage("too many nodes have test commands".to_owned()))?;
-    spec.keys = 1;
-    spec.rate = if adapter_file.test_commands(&spec.workload).next().is_none() {
-        OBSERVER_RATE
-    } else if spec.rate == 0.0 {
-        adapter_file.command_rate()
-    } else {
-        spec.rate.min(adapter_file.command_rate())
-    };
-    spec.bursts = false;
-    spec.vary_load = false;
-    Ok(())
-}
 
 /// Refuses steps for a service that the adapter file lacks, and options that count all nodes as one service.
 pub(super) fn check_steps(run: &ResolvedRun) -> Result<(), String> {
@@ -88,14 +54,8 @@ impl ResolvedRun {
             .services(self.spec.nodes)
             .into_iter()
             .filter(|_| adapter_file.has_services());
-        // The first command, those that outlast the load, and the last command.
-        let commands = if adapter_file.has_own_load() {
-            3 * adapter_file.command_timeout()
-        } else {
-            Duration::ZERO
-        };
         services.map(|service| service.start_timeout).sum::<Duration>()
             + adapter_file.setup_timeout().unwrap_or_default()
-            + commands
+            + self.load_source().time_beside_load(&adapter_file)
     }
 }

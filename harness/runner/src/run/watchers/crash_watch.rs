@@ -45,8 +45,7 @@ impl<'a> CrashWatch<'a> {
         &mut self,
         part: impl Future<Output = T>,
     ) -> Option<T> {
-        // Test commands cannot be left open, so their runs go on.
-        if !self.options.spec.stop_at_crash || self.options.adapter_file().has_own_load() {
+        if !self.options.spec.stop_at_crash {
             return Some(part.await);
         }
         self.crashed = self.crashed.or_else(|| self.exited_node());

@@ -81,7 +81,7 @@ async fn execute(subject: &mut Subject<'_>, command: &PlacedCommand) -> Result<E
     operations_of_worker.ok_or("a container has no worker")?.push(command.invocation.clone());
     let executed = cluster.supervise(subject.dispatcher.run_operations(operations));
     let executed =
-        super::super::recording::until_stopped(subject.system, &mut subject.stop, executed);
+        super::super::load_phases::until_stopped(subject.system, &mut subject.stop, executed);
     executed.await.map_err(text)?;
     if subject.stop.is_requested() {
         return Err("stopped".to_owned());
