@@ -42,12 +42,17 @@ struct ByteRanges {
 
 /// The losses in the order of the faults. Runs of earlier versions have none.
 pub(crate) fn of_faults(faults: &[FaultRecord]) -> Vec<DiskLoss> {
+    /// The evidence of a fault about one node.
+    #[derive(Deserialize)]
+    struct Seen {
+        disk: DiskLoss,
+    }
     let mut losses = Vec::new();
     for fault in faults {
         let phases = ["install", "heal"].map(|phase| fault.evidence[phase].as_object());
         for (node, seen) in phases.into_iter().flatten().flatten() {
-            if let Ok(loss) = DiskLoss::deserialize(&seen["disk"]) {
-                losses.push(DiskLoss { fault: fault.index, node: node.clone(), ..loss });
+            if let Ok(Seen { disk }) = Seen::deserialize(seen) {
+                losses.push(DiskLoss { fault: fault.index, node: node.clone(), ..disk });
             }
         }
     }

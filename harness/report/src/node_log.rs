@@ -226,11 +226,14 @@ const LOCAL_TIMES: [(usize, &str); 3] =
 /// Separates the time of a line from its text.
 fn split_time(line: &str) -> Option<(Timestamp, String)> {
     if line.starts_with('{') {
-        // The JSON of etcd.
-        let fields: serde_json::Value = serde_json::from_str(line).ok()?;
-        let (level, message) = (fields["level"].as_str()?, fields["msg"].as_str()?);
-        let text = format!("{} {message}", level.to_uppercase());
-        return Some((fields["ts"].as_str()?.parse().ok()?, text));
+        #[derive(serde::Deserialize)]
+        struct EtcdLine {
+            level: String,
+            ts: String,
+            msg: String,
+        }
+        let EtcdLine { level, ts, msg } = serde_json::from_str(line).ok()?;
+        return Some((ts.parse().ok()?, format!("{} {msg}", level.to_uppercase())));
     }
     let (first, rest) = line.split_once(' ')?;
     if let Ok(time) = first.parse() {

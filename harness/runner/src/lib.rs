@@ -2,6 +2,8 @@
 //!
 //! This crate is internal; programs use the crate `harness`. It does not link the built-in store.
 
+#![warn(clippy::too_many_lines)]
+
 pub mod bundled;
 pub mod embedded;
 pub mod failure;

@@ -73,8 +73,8 @@ fn a_late_release() {
         "is refused, because another client holds the lock",
         "the release D of the former holder C",
         "lock: `acquire` is LOCK",
-        "cat > n1/data/conf <<'END'\n    listen ",
-        "sh -c 'echo >>./starts; exec sleep 9999' n1/data/conf",
+        "cat > \"$PWD\"/n1/data/conf <<'END'\n    listen ",
+        "sh -c 'echo >>'\"$PWD\"'/starts; exec sleep 9999' \"$PWD\"/n1/data/conf",
     ] {
         assert!(report.contains(part), "{part:?} in {report}");
     }

@@ -10,6 +10,9 @@ use super::series::{Kind, NOT_SERVED, Series};
 /// Version of the `--json` output.
 const FORMAT: u32 = 2;
 
+/// Medians that differ by more than this factor are never called equal.
+const VISIBLE_FACTOR: f64 = 1.2;
+
 const METHOD: &str = "Each value is the median of a metric's samples: one for each fault, for each \
                       slice of fault-free time, or for each run. A difference is reported \
                       according to the rule for regressions in docs/reference/suites.md.";
@@ -162,6 +165,14 @@ impl Row {
         }
     }
 
+    /// Whether the medians differ by so much that a reader would see a difference, whatever the rule says.
+    pub(super) fn looks_different(&self) -> bool {
+        match self.unit {
+            Unit::Served => (self.a - self.b).abs() > SHARE_MIN,
+            _ => self.a.max(self.b) > VISIBLE_FACTOR * self.a.min(self.b),
+        }
+    }
+
     /// Whether B's availability dropped by enough for a regression, even if chance may be the cause.
     pub(super) fn has_served_less(&self) -> bool {
         self.unit == Unit::Served && self.a - self.b > SHARE_MIN
@@ -221,8 +232,8 @@ impl Difference {
         match self {
             Difference::Better => "B is better",
             Difference::Worse => "B is worse",
-            Difference::NotSeen => "no difference seen",
-            Difference::NotMeasured => "not measured",
+            Difference::NotSeen => "no significant difference",
+            Difference::NotMeasured => "too few samples to compare",
         }
     }
 

@@ -19,7 +19,9 @@ pub fn render(comparison: &Comparison) -> String {
     let measured = comparison.measured_metric_count();
     let headline = match (better, worse) {
         _ if !comparison.has_evidence() => "Too little data to compare".to_owned(),
-        (0, 0) => format!("No difference seen in {measured} of {} metrics", comparison.rows.len()),
+        (0, 0) => {
+            format!("No proven difference in {measured} of {} metrics", comparison.rows.len())
+        }
         (better, 0) => format!("B is better in {better} of {}", comparison.rows.len()),
         (0, worse) => format!("B is worse in {worse} of {}", comparison.rows.len()),
         (better, worse) => format!("B is better in {better}, worse in {worse}"),

@@ -76,6 +76,9 @@ pub(super) fn conclusion(row: &Row) -> String {
     let sign = row.difference.symbol();
     match (row.difference, row.caveat) {
         (Difference::NotMeasured, Some(caveat)) => format!("{sign} not evaluated: {caveat}"),
+        (Difference::NotSeen, None) if row.looks_different() => {
+            "? differs, but chance or noise may be the cause".to_owned()
+        }
         (difference, Some(caveat)) => format!("{sign} {}, but {caveat}", difference.display_text()),
         (difference, None) => format!("{sign} {}", difference.display_text()),
     }

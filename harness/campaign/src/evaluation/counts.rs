@@ -19,7 +19,7 @@ use super::item::{Item, ItemKind, list_cases};
 use super::{Journal, Request, Untested};
 use crate::executor::jobs::RETRIES_MAX;
 use crate::grouping::Occurrence;
-use crate::outcome::{Observations, RunOutcome, RunPurpose};
+use crate::outcome::{Executions, Observations, RunOutcome, RunPurpose};
 
 /// Maximum length of a quoted reason, in characters.
 const REASON_MAX: usize = 300;
@@ -382,7 +382,7 @@ impl RunCounts {
                 format!("hint: to pass without a valid run: {}", options.join(" "))
             });
             Item {
-                runs,
+                runs: Executions::only_runs(runs),
                 cases,
                 command,
                 detail,

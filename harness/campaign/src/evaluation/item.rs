@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::Request;
 use crate::acceptance::Accepted;
 use crate::grouping::Finding;
+use crate::outcome::Executions;
 
 /// Maximum number of cases that one sentence names.
 const CASES_MAX: usize = 5;
@@ -33,8 +34,8 @@ pub struct Item {
     pub(crate) reasons: Vec<String>,
     /// For a finding or a regression, whether earlier campaigns had it too.
     pub age: Option<FailureAge>,
-    /// Number of runs that the item is about.
-    pub runs: u64,
+    /// The runs that the item is about.
+    pub runs: Executions,
     /// The cases or workloads that the item is about.
     pub cases: BTreeSet<String>,
     /// For a finding, all failures of its runs.
@@ -125,7 +126,7 @@ impl Item {
             operations: Vec::new(),
             reasons: Vec::new(),
             age: None,
-            runs: 0,
+            runs: Executions::default(),
             cases: BTreeSet::new(),
             failures: BTreeSet::new(),
             accepted_elsewhere: None,
@@ -187,7 +188,7 @@ impl Item {
                 .find(|it| !it.is_empty())
                 .cloned(),
             operations: quoted.primary().operations.clone(),
-            runs: finding.run_count(),
+            runs: finding.executions(),
             accepted_elsewhere: accepted
                 .entries
                 .iter()

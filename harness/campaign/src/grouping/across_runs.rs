@@ -7,7 +7,7 @@ use runner::failure::{RECOVERY, SPIN, Signature};
 
 use super::profile::Profile;
 use super::{Finding, Occurrence};
-use crate::outcome::{Explanation, FailureId, RunOutcome, RunPurpose};
+use crate::outcome::{Executions, Explanation, FailureId, RunOutcome, RunPurpose};
 
 /// The occurrences that will become one finding.
 pub(super) struct OccurrenceGroup {
@@ -70,9 +70,9 @@ pub(crate) fn group_into_findings(
     findings.extend(unrelated.into_iter().map(|group| Finding::new(group, &context)));
     for position in 0..findings.len() {
         let failure = findings[position].signature();
-        let own = findings[position].runs_with(failure);
-        let all = BTreeMap::from_iter(findings.iter().flat_map(|it| it.runs_with(failure)));
-        findings[position].runs_elsewhere = all.values().sum::<u64>() - own.values().sum::<u64>();
+        let own = BTreeSet::from_iter(findings[position].outcomes_with(failure).map(|run| run.id));
+        let all = findings.iter().flat_map(|it| it.outcomes_with(failure));
+        findings[position].elsewhere = Executions::of(all.filter(|run| !own.contains(&run.id)));
     }
     // Two findings of one run keep their order, because progress lines have already named their numbers.
     let first = |finding: &Finding| finding.occurrences[0].id();

@@ -13,7 +13,7 @@ use super::Occurrence;
 use super::across_runs::{FindingContext, OccurrenceGroup};
 use super::profile::Profile;
 use crate::acceptance::Label;
-use crate::outcome::{Explanation, FailureId, RunId, RunOutcome, RunPurpose};
+use crate::outcome::{Executions, Explanation, FailureId, RunOutcome, RunPurpose};
 
 /// Maximum number of variants that a page lists. Those with the fewest faults are chosen.
 const VARIANTS_MAX: usize = 8;
@@ -35,7 +35,7 @@ pub struct Finding {
     /// The failures of the runs besides the primary failure, as text, each with the folder of one run.
     pub(crate) other_failures: BTreeMap<String, Option<String>>,
     /// How many runs had the primary failure too, but as a symptom or an instance of another finding.
-    pub(super) runs_elsewhere: u64,
+    pub(super) elsewhere: Executions,
     /// How many repetitions of `example` failed in the same way.
     pub repetitions: Rate,
     /// How many runs with real processes failed in the same way as the simulated runs.
@@ -111,7 +111,7 @@ impl Finding {
             example,
             explanation,
             trigger,
-            runs_elsewhere: 0,
+            elsewhere: Executions::default(),
             repetitions,
             in_real_world,
             refused_calls,
@@ -149,12 +149,21 @@ impl Finding {
         self.occurrences[0].run.ended_after
     }
 
-    /// Number of runs with the failure, not counting repetitions and experiments on it.
+    /// The executions that have the finding, apart from the repetitions and experiments on its own failure.
+    pub fn executions(&self) -> Executions {
+        Executions::of(self.occurrences.iter().map(|it| &*it.run))
+    }
+
+    /// The number of its [`Finding::executions`] that tested the system.
     pub fn run_count(&self) -> u64 {
-        // Two groups of one run can end up in one finding.
-        let runs =
-            BTreeMap::from_iter(self.occurrences.iter().map(|it| (it.run.id, it.run.run_count())));
-        runs.values().sum()
+        self.executions().runs
+    }
+
+    /// Those of its executions that have `failure`.
+    pub(super) fn outcomes_with(&self, failure: &Signature) -> impl Iterator<Item = &RunOutcome> {
+        let with =
+            self.occurrences.iter().filter(move |it| it.signatures().any(|it| it == failure));
+        with.map(|it| &*it.run)
     }
 
     /// Whether the failure occurs only under the disk model posix, and not under ext4.
@@ -285,34 +294,25 @@ impl Finding {
         })
     }
 
-    /// The runs in which this finding has `failure`, each with the number of runs that it stands for.
-    pub(super) fn runs_with(&self, failure: &Signature) -> BTreeMap<RunId, u64> {
-        let with = self.occurrences.iter().filter(|it| it.signatures().any(|it| it == failure));
-        with.map(|it| (it.run.id, it.run.run_count())).collect()
-    }
-
-    /// For example `in 4 runs, and in 3 of 3 repetitions of one of them`.
+    /// For example `in 4 runs, and in 3 of 3 repetitions of one of them`. The first number is that of the finding's row.
     pub(crate) fn describe_frequency(&self) -> String {
-        let same: u64 = self.runs_with(self.signature()).values().sum();
-        let runs = format!("in {}", words::format_count(same, "run"));
-        let frequency = match self.repetitions {
-            Rate { runs: 0, .. } => runs,
-            Rate { failed, runs: all } => {
-                let of_one = if same > 1 { " of one of them" } else { "" };
-                format!("{runs}, and in {failed} of {all} repetitions{of_one}")
-            }
-        };
-        let remarks = [
-            (self.runs_elsewhere, "run", "of other findings had it too"),
-            (self.run_count() - same, "other run", "had a similar failure"),
-        ];
-        let remarks = remarks.into_iter().filter(|(count, ..)| *count > 0);
-        let remarks =
-            remarks.map(|(count, runs, had)| format!("{} {had}", words::format_count(count, runs)));
-        match Vec::from_iter(remarks).join("; ") {
-            none if none.is_empty() => frequency,
-            remarks => format!("{frequency} ({remarks})"),
+        let all = self.executions();
+        let mut text = format!("in {all}");
+        if let Rate { failed, runs: runs @ 1.. } = self.repetitions {
+            let of_one =
+                if self.occurrences.len() > 1 || all.runs > 1 { " of one of them" } else { "" };
+            text += &format!(", and in {failed} of {runs} repetitions{of_one}");
         }
+        let same = BTreeSet::from_iter(self.outcomes_with(self.signature()).map(|run| run.id));
+        let outcomes = self.occurrences.iter().map(|it| &*it.run);
+        let similar = Executions::of(outcomes.filter(|run| !same.contains(&run.id)));
+        let remarks = [
+            (similar, "of these had only a similar failure"),
+            (self.elsewhere, "of other findings had it too"),
+        ];
+        let remarks = remarks.iter().filter(|(count, _)| *count != Executions::default());
+        let remarks = Vec::from_iter(remarks.map(|(count, had)| format!("{count} {had}")));
+        if remarks.is_empty() { text } else { format!("{text} ({})", remarks.join("; ")) }
     }
 
     /// The different titles that the failure has in the runs of this finding, each with its workload and the

@@ -8,6 +8,7 @@
 //! the failure belongs to, because both depend on other inputs; see `evaluation`.
 
 pub(crate) mod assertions;
+mod executions;
 mod explanation;
 mod generated_case;
 mod observations;
@@ -20,6 +21,7 @@ use std::time::Duration;
 use runner::failure::{Evidence, Signature};
 use serde::{Deserialize, Serialize};
 
+pub use self::executions::Executions;
 pub(crate) use self::explanation::{Explanation, ShrinkStage};
 pub use self::generated_case::GeneratedCase;
 pub(crate) use self::observations::Observations;

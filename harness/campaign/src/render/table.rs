@@ -50,7 +50,10 @@ impl Item {
     /// The texts for the columns `last good`, `first bad` and `runs`.
     fn short_cells(&self) -> [String; 3] {
         let FailureAge { last_good, first_bad, .. } = self.age.clone().unwrap_or_default();
-        let runs = (self.runs > 0).then(|| words::count(self.runs));
+        let runs = match self.runs.has_follow_ups() {
+            true => Some(self.runs.to_string()),
+            false => (self.runs.runs > 0).then(|| words::count(self.runs.runs)),
+        };
         [last_good, first_bad, runs].map(|cell| cell.unwrap_or_else(|| BLANK.to_owned()))
     }
 

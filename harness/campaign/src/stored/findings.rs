@@ -259,7 +259,7 @@ impl FindingJson {
             stage: finding.explanation.stage,
             after: finding.found_after(),
             further_plans: plans.collect(),
-            times: finding.run_count(),
+            times: finding.run_count().max(1),
             repeated: finding.repetitions.runs,
             confirmed: finding.repetitions.failed,
             portable_command: Some(finding.smallest.run.portable_command.clone())

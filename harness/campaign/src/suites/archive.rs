@@ -7,6 +7,7 @@ use report::exit_code::Exit;
 use runner::run::records::own_files::{self, OwnFile};
 
 use super::files::{RECORD, records};
+use super::items::FailingItems;
 use super::record::{Record, SuiteRunRecord};
 use super::trends::{self, Named};
 use super::{index, junit, sample_report};
@@ -71,8 +72,14 @@ pub fn read(folder: &CampaignFolders) -> anyhow::Result<CampaignGroup> {
         let night = folder.campaign(name);
         let failed = record.runs.iter().filter(|run| run.exit() != Exit::Valid);
         let failed = failed.filter_map(|run| run.folder.as_deref());
-        let mut summary =
-            CampaignSummary::new(&night, &record.evaluate(), record.totals_text(), failed);
+        let evaluation = record.evaluate();
+        let mut summary = CampaignSummary::new(&night, &evaluation, record.totals_text(), failed);
+        let items = FailingItems::new(record, &evaluation);
+        for repetition in record.runs.iter().filter(|run| run.repetition) {
+            for number in items.findings_of(repetition) {
+                summary.findings[number - 1].1.extend(repetition.folder.clone());
+            }
+        }
         let sample = OwnFile { owner: night.path, name: sample_report::FILE.into() };
         if !has_sample && record.sample_report.is_some() && sample.path().is_file() {
             summary.pages.push(sample);

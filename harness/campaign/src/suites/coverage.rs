@@ -10,7 +10,7 @@ use super::record::Record;
 
 /// A row for each fault and function. Empty if no run recorded its coverage.
 pub(super) fn section(record: &Record) -> Markup {
-    let of_runs = record.runs.iter().flat_map(|run| &run.coverage);
+    let of_runs = record.without_repetitions().flat_map(|run| &run.coverage);
     let cells = sum(of_runs.chain(&record.coverage).cloned());
     if cells.is_empty() {
         return html! {};
@@ -47,7 +47,7 @@ pub(super) fn section(record: &Record) -> Markup {
                 }
             } }
             p.note {
-                "Operations in flight when a fault began, and those started while it lasted."
+                "Operations in flight when a fault began, and those started while it lasted. Repetitions are left out."
             }
         }
     }
@@ -86,6 +86,7 @@ pub(super) fn sum(cells: impl Iterator<Item = CoverageCell>) -> Vec<CoverageCell
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::executor::run_record::RunRecord;
     use crate::suites::record::fixtures::{case, record, run};
 
     #[test]
@@ -104,6 +105,7 @@ mod tests {
         runs[1].coverage = vec![cell(Place::Leader, 3), cell(Place::Follower, 0)];
         let summed = sum(runs.iter().flat_map(|run| run.coverage.clone()));
         let merged = Record { coverage: summed, ..Record::default() };
+        runs.push(RunRecord { repetition: true, ..runs[1].clone() });
         let page = section(&record(vec![kill], runs)).into_string();
         assert_eq!(section(&merged).into_string(), page);
         assert!(page.contains("Never exercised: 1"), "{page}");

@@ -10,7 +10,7 @@ use report::words;
 use super::items::FailingItems;
 use super::record::{Record, SuiteRunRecord};
 use super::{coverage, sample_report, trends};
-use crate::evaluation::{Evaluation, Item};
+use crate::evaluation::{Evaluation, Item, finding_file};
 use crate::executor::key_metrics::KeyMetrics;
 use crate::executor::run_record::RunRecord;
 use crate::render::page::{page, report_link, verdict_symbol};
@@ -20,6 +20,8 @@ const TREND_MAX: usize = 14;
 /// Maximum number of rows in a table. `junit.xml` has all runs.
 const ROWS_MAX: usize = 1_000;
 const COLUMNS_MAX: usize = 100;
+/// Maximum number of findings that a cell links to.
+const FINDINGS_MAX: usize = 5;
 
 /// The page with all runs of a suite, newest first, with the names of their folders.
 pub(super) fn render_suite_runs<'a>(
@@ -55,15 +57,16 @@ pub(super) fn render(record: &Record, earlier: &[SuiteRunRecord]) -> String {
     let limits = headline.trim_start_matches(evaluation.verdict_word()).trim_start_matches(", ");
     let limits = if limits.is_empty() { String::new() } else { format!(" ({limits})") };
     let subject = format!("suite {}, {started}{limits}", record.suite);
+    let items = FailingItems::new(record, &evaluation);
     page(
         &title,
         html! {
             (evaluation.page_top(&evaluation.verdict_sentence(), &subject, totals(record)))
-            (matrix(record, &evaluation))
+            (matrix(record, &items))
             (coverage::section(record))
             (not_run(record))
             (trend(record, earlier))
-            (all_runs(record))
+            (all_runs(record, &items))
         },
         &format!("Breakwater {}, suite seed {}", record.version, record.seed),
     )
@@ -129,7 +132,7 @@ fn left_out(count: usize, shown: usize, noun: &str) -> Markup {
 }
 
 /// The matrix: rows are workloads with their variants, columns are faults.
-fn matrix(record: &Record, evaluation: &Evaluation) -> Markup {
+fn matrix(record: &Record, items: &FailingItems<'_>) -> Markup {
     let mut known = BTreeSet::new();
     let faults = record.cases.iter().map(|case| case.faults.as_str());
     let mut columns = Vec::from_iter(faults.filter(|faults| known.insert(*faults)));
@@ -142,7 +145,6 @@ fn matrix(record: &Record, evaluation: &Evaluation) -> Markup {
         cells.entry(row).or_default().insert(&case.faults, &case.id);
     }
     let by_case = record.by_case();
-    let items = FailingItems::new(record, evaluation);
     html! {
         section #matrix {
             h2 { "Matrix" }
@@ -161,7 +163,7 @@ fn matrix(record: &Record, evaluation: &Evaluation) -> Markup {
                                 }
                                 @for faults in &columns {
                                     @match cells[&(workload, variant)].get(faults) {
-                                        Some(case) => (cell(by_case.get(case).map_or(&[], Vec::as_slice), &items)),
+                                        Some(case) => (cell(by_case.get(case).map_or(&[], Vec::as_slice), items)),
                                         None => td.none {},
                                     }
                                 }
@@ -202,7 +204,12 @@ fn cell(runs: &[&RunRecord], items: &FailingItems<'_>) -> Markup {
     let is_accepted = own.items.is_empty() && runs.iter().any(|run| run.accepted.is_some());
     let word = if is_accepted { "accepted" } else { own.verdict_word() };
     let telling = runs.iter().max_by_key(|run| {
-        (items.of_run(run).len(), run.accepted.is_some(), run.exit() == Exit::Valid)
+        (
+            items.of_run(run).len(),
+            run.accepted.is_some(),
+            run.exit() == Exit::Valid,
+            !run.repetition,
+        )
     });
     let shown = telling.and_then(|run| run.folder.as_deref());
     let counted = runs.iter().copied().filter(|run| !run.repetition);
@@ -217,6 +224,7 @@ fn cell(runs: &[&RunRecord], items: &FailingItems<'_>) -> Markup {
                     None => (word),
                 }
             }
+            (finding_links(runs.iter().flat_map(|run| items.findings_of(run))))
             span.small {
                 (words::format_count(count, "run"))
                 @if seeds < count { " with " (words::format_count(seeds, "seed")) }
@@ -227,6 +235,15 @@ fn cell(runs: &[&RunRecord], items: &FailingItems<'_>) -> Markup {
             @if let Some(run) = runs.iter().find(|run| run.metrics.is_some()) {
                 span.small { a href=(trends::link(&run.case)) { "trend" } }
             }
+        }
+    }
+}
+
+/// Links to the pages of the findings with these numbers.
+fn finding_links(numbers: impl IntoIterator<Item = usize>) -> Markup {
+    html! {
+        @for number in BTreeSet::from_iter(numbers).into_iter().take(FINDINGS_MAX) {
+            " " span.small { a href=(finding_file(number, "html")) { "Finding " (number) } }
         }
     }
 }
@@ -299,7 +316,7 @@ fn trend_row(record: &Record, link: Option<String>) -> Markup {
     }
 }
 
-fn all_runs(record: &Record) -> Markup {
+fn all_runs(record: &Record, items: &FailingItems<'_>) -> Markup {
     let mut runs: Vec<_> = record.runs.iter().collect();
     if runs.len() > ROWS_MAX {
         runs.sort_by_key(|run| run.exit() == Exit::Valid);
@@ -326,6 +343,7 @@ fn all_runs(record: &Record) -> Markup {
                                             None => (run.exit().label()),
                                         }
                                     }
+                                    (finding_links(items.findings_of(run)))
                                 }
                                 td { (words::count(run.operations)) }
                                 @for text in metric_texts(std::iter::once(*run)) { td { (text.unwrap_or_default()) } }
@@ -361,6 +379,7 @@ mod tests {
             "22,000 operations under 12 faults",
             "leave out 1 repetition",
             "./runs/5/report.html",
+            r#"<a href="findings/1.html">Finding 1</a>"#,
             "Not run, out of time",
             "../2026-11-21/index.html",
             "served 97.0 %*",

@@ -14,6 +14,8 @@ pub(super) struct FailingItems<'a> {
     pub(super) all: Vec<&'a Item>,
     by_case: BTreeMap<&'a str, Vec<usize>>,
     by_failure: BTreeMap<&'a Signature, Vec<usize>>,
+    /// The numbers of the findings of each failed run, by its case and its seed, which its repetitions share.
+    findings: BTreeMap<(&'a str, u64), BTreeSet<usize>>,
 }
 
 impl<'a> FailingItems<'a> {
@@ -32,7 +34,23 @@ impl<'a> FailingItems<'a> {
                 listed.iter().filter(|(own, _)| own.matches_failure(seen)).map(|it| it.1).collect(),
             )
         });
-        FailingItems { all, by_case, by_failure: by_failure.collect() }
+        let mut findings: BTreeMap<_, BTreeSet<usize>> = BTreeMap::new();
+        for (number, finding) in (1..).zip(&evaluation.findings) {
+            for run in finding.occurrences.iter().map(|it| &it.run) {
+                run.case().into_iter().for_each(|case| {
+                    findings.entry((case, run.seed)).or_default().insert(number);
+                });
+            }
+        }
+        FailingItems { all, by_case, by_failure: by_failure.collect(), findings }
+    }
+
+    /// The numbers of the findings to which `run` belongs, or the run that it repeats.
+    pub(super) fn findings_of(&self, run: &RunRecord) -> BTreeSet<usize> {
+        if run.exit() == Exit::Valid {
+            return BTreeSet::new();
+        }
+        self.findings.get(&(run.case.as_str(), run.seed)).cloned().unwrap_or_default()
     }
 
     /// The items that name `case`.

@@ -70,7 +70,8 @@ pub fn merge(
 }
 
 fn move_runs(record: &mut Record, part: &Part, night: &CampaignFolder) -> anyhow::Result<()> {
-    record.coverage = sum(record.runs.iter_mut().flat_map(|run| std::mem::take(&mut run.coverage)));
+    record.coverage = sum(record.without_repetitions().flat_map(|run| run.coverage.clone()));
+    record.runs.iter_mut().for_each(|run| run.coverage = Vec::new());
     let mut shown_cases = BTreeSet::new();
     for run in record.runs.iter_mut().rev() {
         let is_kept = run.exit() != Exit::Valid || shown_cases.insert(run.case.clone());

@@ -458,7 +458,10 @@ mod tests {
         };
         let mut night =
             record(vec![kill.clone()], vec![with(1, "crash"), with(2, "set"), with(3, "crash")]);
-        assert_eq!(Vec::from_iter(night.evaluate().items.iter().map(|item| item.runs)), [2, 1]);
+        assert_eq!(
+            Vec::from_iter(night.evaluate().items.iter().map(|item| item.runs.runs)),
+            [2, 1]
+        );
         night.merged =
             Some(Merged { problems: vec!["shard 2/2 is missing".to_owned()], ..Merged::default() });
         assert_eq!(night.evaluate().tally().exit_code(), exit_code::INVALID);

@@ -148,7 +148,9 @@ impl Changes {
         let item = move |change: &Change, kind: fn(String) -> ItemKind, exit| Item {
             reasons: vec![change.details()],
             age: Some(change.age.clone()),
-            runs: record.runs_of(&change.case).count() as u64,
+            runs: crate::outcome::Executions::only_runs(
+                record.runs_of(&change.case).filter(|it| !it.repetition).count() as u64,
+            ),
             cases: [change.case.clone()].into(),
             page: Some(trends::link(&change.case)),
             command: record

@@ -123,7 +123,11 @@ struct Draft<'a> {
 
 impl Draft<'_> {
     fn add(&mut self, files: &[OwnFile]) -> anyhow::Result<()> {
-        for copy in self.export.add(files)?.into_iter().filter(|copy| copy.is_file()) {
+        for mut copy in self.export.add(files)?.into_iter().filter(|copy| copy.is_file()) {
+            if let Some(text) = copy.to_str().and_then(super::as_text_file) {
+                fs::rename(&copy, &text)?;
+                copy = text.into();
+            }
             self.stored.insert(copy.strip_prefix(self.out)?.to_string_lossy().into_owned());
         }
         Ok(())

@@ -98,6 +98,9 @@ impl Site {
         let to_root = "../".repeat(path.matches('/').count());
         let page = rewrite_links(page, |link| match resolve(path, link) {
             Some(target) if exists(&target) => Link::Keep,
+            Some(target) if let Some(text) = as_text_file(&target).filter(|it| exists(it)) => {
+                Link::Redirect(format!("{to_root}{text}"))
+            }
             target => match target.and_then(|target| self.failed_run_of(&target)) {
                 Some(run) => Link::Redirect(format!("{to_root}{}", run.stand_in)),
                 None => Link::Remove,
@@ -136,6 +139,11 @@ impl Site {
         }
         pages
     }
+}
+
+/// The name that an exported site gives to a log. A static server sends a file as text only if its name ends in `.txt`.
+fn as_text_file(path: &str) -> Option<String> {
+    (path.ends_with("/log") || path.ends_with(".log")).then(|| format!("{path}.txt"))
 }
 
 /// The path in the site to which the relative `link` on the page at `path` leads. `None` if it leaves the site.

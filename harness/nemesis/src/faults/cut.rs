@@ -32,10 +32,10 @@ pub(super) fn install_cut(
     Ok(Installed::new(Cut { claim, links, dropped_before }, seen, quorum_left))
 }
 
-/// Draws a grudge and writes its adapter file and targets into the record.
+/// Draws a grudge and writes its description and targets into the record.
 ///
 /// # Errors
-/// Fails if the nodes allow no such grudge. The record has its adapter file all the same.
+/// Fails if the nodes allow no such grudge. The record has its description all the same.
 pub(super) fn choose_grudge(
     what: &str,
     shape: PartitionShape,

@@ -76,10 +76,10 @@ impl Selector {
         }
     }
 
-    /// Draws nodes and holds them, and writes the adapter file and the targets into the record.
+    /// Draws nodes and holds them, and writes the description and the targets into the record.
     ///
     /// # Errors
-    /// Fails if another fault holds every node. The record has the adapter file all the same.
+    /// Fails if another fault holds every node. The record has the description all the same.
     pub(super) fn select_and_hold(
         self,
         what: &str,

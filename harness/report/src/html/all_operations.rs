@@ -30,13 +30,13 @@ const BYTES_MAX: usize = 1_000_000;
 const ERROR_MAX: usize = 80;
 /// Longest value in characters.
 const VALUE_MAX: usize = 40;
-/// Maximum number of lanes. Operations of further lanes are left out.
+/// Maximum number of lanes. An operation is left out if all of them are busy.
 const LANES_MAX: usize = 256;
 
 /// The section; empty without operations. `marked` are the operations of the counterexample.
 pub(crate) fn section(input: &ReportInput<'_>, marked: &[CounterexampleOperation]) -> Markup {
     let all = pair_events(input.events);
-    let lanes = lanes(&all);
+    let of_processes = lanes(&all);
     let labels = BTreeMap::from_iter(marked.iter().map(|it| (it.invoke_index, it.label.as_str())));
     let is_marked = |it: &TimedOperation<'_>| labels.contains_key(&it.invocation.index);
     let slowest = slowest(&all, OPERATIONS_MAX / 2);
@@ -47,7 +47,8 @@ pub(crate) fn section(input: &ReportInput<'_>, marked: &[CounterexampleOperation
     let packed = loop {
         let is_kept = thin(all.len(), limit, &slowest, focus);
         let kept = all.iter().zip(is_kept).filter(|(it, is_kept)| *is_kept || is_marked(it));
-        let packed = pack(kept.map(|(operation, _)| operation), &lanes, &labels);
+        let kept = Vec::from_iter(kept.map(|(operation, _)| operation));
+        let packed = pack(&kept, &lanes_of_operations(&kept, &of_processes), &labels);
         let size = packed.size();
         if size <= BYTES_MAX || limit == 0 {
             break packed;
@@ -91,11 +92,11 @@ pub(crate) fn section(input: &ReportInput<'_>, marked: &[CounterexampleOperation
         section #all-operations {
             h2 { "History" }
             p {
-                "Each process has a lane, named after its node. When a process has ended, another continues in its lane."
+                "Lanes are named after their nodes. A process keeps its lane, unless the run has more processes at once than there are lanes."
                 @if packed.drawn < all.len() {
                     " " strong { "This view has " (words::count(packed.drawn as u64)) " of " (words::format_count(all.len() as u64, "operation")) }
                     @if limit < all.len() { ": the slowest, and those around the " (focus_name) }
-                    @if packed.nodes_of_lanes.len() == LANES_MAX { ", in the first " (LANES_MAX) " lanes" }
+                    @if packed.nodes_of_lanes.len() == LANES_MAX { ", and at most " (LANES_MAX) " at a time" }
                     ". The metrics and charts above are made from the whole history."
                 }
             }
@@ -195,6 +196,38 @@ fn lanes(operations: &[TimedOperation<'_>]) -> BTreeMap<u64, usize> {
     numbered.flat_map(|(number, lane)| lane.processes.iter().map(move |it| (*it, number))).collect()
 }
 
+/// The lane of each operation: that of its process. If some process has none, each operation takes a lane that is
+/// free at its start, if possible one that its node has used last.
+fn lanes_of_operations(
+    operations: &[&TimedOperation<'_>],
+    of_processes: &BTreeMap<u64, usize>,
+) -> Vec<Option<usize>> {
+    let own = Vec::from_iter(operations.iter().map(|it| of_processes.get(&it.process).copied()));
+    if own.iter().all(Option::is_some) {
+        return own;
+    }
+    // The node of each lane, and the time from which the lane is free.
+    let mut lanes: Vec<(Option<&str>, u64)> = Vec::new();
+    let mut chosen = Vec::new();
+    for operation in operations {
+        let (node, start) = (operation.node(), operation.invocation.time);
+        let mut lane = lanes.iter().position(|it| it.0 == node && it.1 <= start);
+        if lane.is_none() && lanes.len() < LANES_MAX {
+            lane = Some(lanes.len());
+            lanes.push((node, 0));
+        }
+        let lane = lane.or_else(|| lanes.iter().position(|it| it.1 <= start));
+        if let Some(lane) = lane {
+            lanes[lane] = (node, operation.end().unwrap_or(u64::MAX));
+        }
+        chosen.push(lane);
+    }
+    let mut order = Vec::from_iter(0..lanes.len());
+    order.sort_by_key(|lane| (lanes[*lane].0.map(str::len), lanes[*lane].0));
+    let rows = BTreeMap::from_iter(order.into_iter().zip(0..));
+    chosen.into_iter().map(|lane| Some(rows[&lane?])).collect()
+}
+
 /// A list of names without duplicates.
 #[derive(Default)]
 struct Names {
@@ -235,18 +268,18 @@ impl Packed {
     }
 }
 
-/// `lanes` are by process, and `labels` by the index of the invocation.
-fn pack<'a>(
-    operations: impl Iterator<Item = &'a TimedOperation<'a>>,
-    lanes: &BTreeMap<u64, usize>,
+/// `lanes` has an entry for each operation, and `labels` are by the index of the invocation.
+fn pack(
+    operations: &[&TimedOperation<'_>],
+    lanes: &[Option<usize>],
     labels: &BTreeMap<u64, &str>,
 ) -> Packed {
-    let count = lanes.values().max().map_or(0, |last| last + 1);
+    let count = lanes.iter().flatten().max().map_or(0, |last| last + 1);
     let mut packed = Packed { nodes_of_lanes: vec![BTreeSet::new(); count], ..Packed::default() };
     let mut bytes = Vec::new();
     let mut before = 0;
-    for operation in operations {
-        let Some(&lane) = lanes.get(&operation.process) else { continue };
+    for (operation, lane) in operations.iter().zip(lanes) {
+        let Some(lane) = *lane else { continue };
         if let Some(label) = labels.get(&operation.invocation.index) {
             packed.labels.insert(packed.drawn, (*label).to_owned());
         }
@@ -339,7 +372,7 @@ mod tests {
         let op = |process, start, outcome| Op { process, f: "read", start, latency: 20, outcome };
         let events = fixtures::history(&[op(0, 1000, EventKind::Ok), op(5, 1010, EventKind::Fail)]);
         let operations = pair_events(&events);
-        let packed = pack(operations.iter(), &lanes(&operations), &BTreeMap::new());
+        let packed = pack(&Vec::from_iter(&operations), &[Some(0), Some(1)], &BTreeMap::new());
         assert_eq!((packed.drawn, packed.nodes_of_lanes.len()), (2, 2));
         assert_eq!(packed.functions.names, ["read"]);
         // The result is 7, in zigzag 14.
@@ -376,6 +409,21 @@ mod tests {
             }
         }
         assert_eq!(Vec::from_iter(lanes(&pair_events(&events)).into_values()), [0, 1, 0, 1]);
+    }
+
+    #[test]
+    fn processes_share_lanes_if_they_are_too_many() {
+        let op = |position: u64| Op {
+            process: position % 300,
+            f: "read",
+            start: position * 10,
+            latency: 15,
+            outcome: EventKind::Ok,
+        };
+        let events = fixtures::history(&Vec::from_iter((0..600).map(op)));
+        let operations = pair_events(&events);
+        let chosen = lanes_of_operations(&Vec::from_iter(&operations), &lanes(&operations));
+        assert_eq!(chosen, [Some(0), Some(1)].repeat(300));
     }
 
     #[test]

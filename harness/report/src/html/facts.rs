@@ -127,10 +127,18 @@ pub(crate) fn files_section(input: &ReportInput<'_>) -> Markup {
                     li { a href=(name) { (name) } " " span.muted { (what) } }
                 }
                 @for log in input.logs {
-                    li { a href=(relative(log)) { (log) } " " span.muted { "node log" } }
+                    li { a href=(relative(log)) { (log) } " " span.muted { (what_node_file_is(log)) } }
                 }
             }
         }
+    }
+}
+
+fn what_node_file_is(path: &str) -> &'static str {
+    match path.rsplit('/').next() {
+        Some("log") => "node log",
+        Some("start.sh") => "the node's command line and configuration",
+        _ => "file of the node",
     }
 }
 

@@ -18,7 +18,9 @@ pub(super) fn section(input: &ReportInput<'_>, metrics: &Metrics) -> Markup {
     }
     let has_leaders = metrics.faults.iter().any(|fault| fault.leader.is_some());
     let longest = [metrics.longest_failover(), metrics.longest_recovery()];
-    let longest = longest.iter().flatten().map(|outage| outage.time).fold(1, u64::max);
+    let of_recoveries = metrics.faults.iter().map(|fault| &fault.failover_during_recovery);
+    let longest =
+        longest.iter().chain(of_recoveries).flatten().map(|outage| outage.time).fold(1, u64::max);
     let head = html! {
         tr {
             th { "#" } th { "Fault" } th { "Active" } th { "Failover" }
@@ -33,8 +35,10 @@ pub(super) fn section(input: &ReportInput<'_>, metrics: &Metrics) -> Markup {
             td.time data-label="Active" { (active(record)) }
             @if let Some(fault) = metrics.faults.iter().find(|fault| fault.index == record.index) {
                 td.time data-label="Failover" {
-                    (outage(fault.failover, longest, if fault.has_no_majority { "no healthy majority" } else { "not measured" }))
-                    @if fault.ended_by_heal && fault.failover.is_some() { span.muted.below { "until the heal" } }
+                    @let failover = fault.failover.or(fault.failover_during_recovery);
+                    (outage(failover, longest, if fault.has_no_majority { "no healthy majority" } else { "not measured" }))
+                    @if fault.ended_by_heal && failover.is_some() { span.muted.below { "until the heal" } }
+                    @if fault.failover_during_recovery.is_some() { span.muted.below { "with the recovery from an earlier fault" } }
                 }
                 @if has_leaders { td.time data-label="Leader" { (leader(fault)) } }
                 @let why = if record.healed_time.is_some() { "with the next fault" } else { "not healed" };

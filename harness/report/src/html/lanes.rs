@@ -31,6 +31,9 @@ pub(crate) struct Lanes<'a> {
 const RIGHT_MARGIN: f64 = 40.0;
 const BAR: f64 = 24.0;
 const CHARACTER: f64 = 7.4;
+/// The lengths to which the texts of operations are shortened, until the drawing fits. Tooltips and tables have
+/// the whole texts.
+const TEXT_LENGTHS: [usize; 7] = [120, 80, 56, 40, 28, 20, 14];
 /// Dimensions of a drawing. On a wide screen the names of the lanes are on the left, on a narrow
 /// one above.
 struct Measures {
@@ -162,9 +165,30 @@ fn label_width(operation: &CounterexampleOperation) -> f64 {
     (operation.label.chars().count() + 2 + operation.text.chars().count()) as f64 * CHARACTER
 }
 
+/// The operations with the longest texts with which the drawing is no wider than intended, or than the times make it.
+fn with_fitting_texts(
+    operations: &[CounterexampleOperation],
+    measures: &Measures,
+) -> Vec<CounterexampleOperation> {
+    let mut shortened = operations.to_vec();
+    let mut best = (f64::INFINITY, Vec::new());
+    for length in TEXT_LENGTHS {
+        for (short, whole) in shortened.iter_mut().zip(operations) {
+            short.text = words::shorten(&whole.text, length);
+        }
+        let width =
+            TimeScale::new(&shortened, measures).width.max(measures.width / measures.shrink);
+        if width < best.0 {
+            best = (width, shortened.clone());
+        }
+    }
+    best.1
+}
+
 fn draw(lanes: &Lanes<'_>, measures: &Measures) -> Markup {
     let (class, bar_top) = (measures.class, measures.bar_top);
-    let Lanes { operations, order, stuck, faults, .. } = *lanes;
+    let Lanes { order, stuck, faults, .. } = *lanes;
+    let operations = &with_fitting_texts(lanes.operations, measures)[..];
     let Some((from, to)) = CounterexampleOperation::span(operations) else { return html! {} };
     let time = TimeScale::new(operations, measures);
     let mut nodes: BTreeMap<u64, Option<&str>> = BTreeMap::new();
@@ -231,7 +255,7 @@ fn draw(lanes: &Lanes<'_>, measures: &Measures) -> Markup {
                 @let stuck = stuck.contains(&at);
                 @let open = operation.complete_time.is_none();
                 g class={ "op" @if stuck { " stuck" } @if open { " info" } @else { " ok" } } {
-                    title { (operation.label) ": " (operation.text) }
+                    title { (operation.label) ": " (lanes.operations[at].text) }
                     @let at_edge = left + label_width(operation) > time.width;
                     text.label x=(px(if at_edge { time.width - 2.0 } else { left })) y=(px(y + bar_top - 8.0))
                         text-anchor=(if at_edge { "end" } else { "start" }) { tspan.letter { (operation.label) } "  " (operation.text) }
@@ -330,5 +354,21 @@ mod tests {
             assert!(left <= *place && *place <= right, "{places:?}");
         }
         assert!(places.windows(2).all(|pair| pair[0] < pair[1]), "{places:?}");
+    }
+
+    #[test]
+    fn long_texts_are_shortened_until_the_drawing_needs_no_scrolling() {
+        let with_text = |length: usize| {
+            let operation = |time: u64| CounterexampleOperation {
+                text: "x".repeat(length),
+                process: 0,
+                invoke_time: 2 * time,
+                complete_time: Some(2 * time + 1),
+                ..crate::fixtures::invalid_check().example_operations()[0].clone()
+            };
+            with_fitting_texts(&[0, 1, 2, 3].map(operation), &WIDE)
+        };
+        assert!(TimeScale::new(&with_text(200), &WIDE).width * WIDE.shrink <= WIDE.width);
+        assert_eq!(with_text(25)[0].text, "x".repeat(25));
     }
 }

@@ -283,8 +283,8 @@ fn a_fault_and_its_episode_show_failover_and_the_new_leader() {
     let facts = RunFacts { roles: (0..10).map(sample).collect(), ..fixtures::facts() };
     let faults = [fixtures::fault("kill", FaultOutcome::Installed)];
     let page = measured(&ops, &faults, &facts, LoadRecord { episodes: vec![4 * SECOND], ..load() });
-    assert!(row(&page, "id=\"fault-0\"").contains("|1.51 s|n1 → n2|after 1 s|"));
-    assert!(row(&page, ">Episode <").starts_with("1|4.00 s|kill 0|1.51 s|"));
+    assert!(row(&page, "id=\"fault-0\"").contains("|1.47 s|n1 → n2|after 1 s|"));
+    assert!(row(&page, ">Episode <").starts_with("1|4.00 s|kill 0|1.47 s|"));
     assert!(page.contains("n2 led from 5.000 s to 9.000 s"));
 }
 

@@ -11,6 +11,8 @@ use crate::results::RunInfo;
 pub(super) struct Influence<'a> {
     pub(super) record: &'a FaultRecord,
     pub(super) span: Range<u64>,
+    /// The time of its heal.
+    pub(super) healed: u64,
 }
 
 /// The nodes that no fault hit during some time.
@@ -22,13 +24,28 @@ pub(super) struct Majority {
 }
 
 impl Majority {
-    pub(super) fn during(
+    /// The nodes that are neither under a fault nor recovering from one.
+    pub(super) fn healthy(
         span: Range<u64>,
         influences: &[Influence<'_>],
         run: &RunInfo,
     ) -> Majority {
         let meets = |it: &&Influence<'_>| it.span.start <= span.end && span.start <= it.span.end;
-        let faults = || influences.iter().filter(meets).map(|it| it.record);
+        Majority::beside(&Vec::from_iter(influences.iter().filter(meets)), run)
+    }
+
+    /// The nodes that are under no fault.
+    pub(super) fn connected(
+        span: Range<u64>,
+        influences: &[Influence<'_>],
+        run: &RunInfo,
+    ) -> Majority {
+        let meets = |it: &&Influence<'_>| it.span.start <= span.end && span.start < it.healed;
+        Majority::beside(&Vec::from_iter(influences.iter().filter(meets)), run)
+    }
+
+    fn beside(influences: &[&Influence<'_>], run: &RunInfo) -> Majority {
+        let faults = || influences.iter().map(|it| it.record);
         let hit = BTreeSet::from_iter(faults().flat_map(lost_nodes).map(ToString::to_string));
         // Earlier releases did not record the majority within a service.
         let is_unknown = |it: &FaultRecord| {

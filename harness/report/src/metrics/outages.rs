@@ -24,7 +24,7 @@ pub(super) const FOLLOWS_AT_ONCE: u64 = 500_000_000;
 pub struct Outage {
     /// The start of the outage.
     pub start: u64,
-    /// The length of the outage, as the clients saw it.
+    /// The length of the outage, as the clients saw it: without long times in which they asked for nothing.
     pub time: u64,
     /// A lower bound: the time in which the system got requests and did not serve them.
     pub at_least: u64,
@@ -85,6 +85,10 @@ pub struct FaultMetrics {
     /// The longest time in which the healthy majority served no write, from the fault's start until the system had
     /// recovered. `None` if no write was scheduled, or no node could take over.
     pub failover: Option<Outage>,
+    /// Takes the place of `failover` if the fault left a majority, but some of its nodes were still recovering from an
+    /// earlier fault. That fault may have made the time longer, so no limit and no comparison uses it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failover_during_recovery: Option<Outage>,
     /// Whether no writes were served when its heal began. `failover` is then only a lower bound.
     #[serde(default)]
     pub ended_by_heal: bool,
@@ -161,17 +165,18 @@ pub(super) fn of_faults(
         let is_followed = next_start.is_some_and(|next| next < window.end + FOLLOWS_AT_ONCE);
         let recovery = recovery.filter(|recovery| !(is_followed && recovery.is_lower_bound()));
         let from = record.install_began().unwrap_or(window.start);
-        (Influence { record, span: from..until }, recovery)
+        (Influence { record, span: from..until, healed: window.end }, recovery)
     };
     let (influences, recovery_of): (Vec<_>, Vec<_>) = windows.iter().map(influence).unzip();
     let metrics = |(position, window): (usize, &FaultWindow)| {
-        let Influence { record, span } = &influences[position];
+        let Influence { record, span, .. } = &influences[position];
         let cut = next_after(window).unwrap_or(u64::MAX).min(load.end);
         let recovered = span.end.min(cut.max(window.end));
         let all = Writes { timeline: &timeline, load, counts: &|_| true };
         let write_outage = all.longest_gap(window.start..recovered, cut);
 
-        let majority = Majority::during(span.start..window.end, &influences, recording.run);
+        let majority = Majority::healthy(span.start..window.end, &influences, recording.run);
+        let connected = Majority::connected(span.start..window.end, &influences, recording.run);
         // Where every node takes writes, those of a cut-off node say nothing about the majority.
         let is_of_majority = |it: &ScheduledOperation<'_>| {
             !majority.has_lost(it.node) || !recoveries.every_node_writes(it)
@@ -182,9 +187,15 @@ pub(super) fn of_faults(
         let gap = of_majority.longest_gap(window.start..recovered, cut);
         let writes = if gap.is_some() { &of_majority } else { &all };
         let ended_by_heal = record.healed_time.is_some() && writes.are_down_at_end(active);
-        let failover = gap.or(write_outage).filter(|_| majority.can_fail_over(!ended_by_heal));
-        let failover =
-            failover.map(|it| Outage { at_most: it.at_most.filter(|_| !ended_by_heal), ..it });
+        let mut outage = gap.or(write_outage);
+        if let Some(outage) = outage.as_mut().filter(|_| ended_by_heal) {
+            outage.at_most = None;
+        }
+        let (failover, failover_during_recovery) = match majority.can_fail_over(!ended_by_heal) {
+            true => (outage, None),
+            false if connected.is_left => (None, outage),
+            false => (None, None),
+        };
 
         let settled = write_outage.and_then(|gap| gap.end()).unwrap_or_default().max(recovered);
         let before = &roles[..roles.partition_point(|sample| sample.time <= window.start)];
@@ -200,6 +211,7 @@ pub(super) fn of_faults(
             episode: (begun_episodes > 0).then_some(begun_episodes),
             has_no_majority: !majority.is_left,
             failover,
+            failover_during_recovery,
             ended_by_heal,
             write_outage,
             write_outage_after_heal: recovery_of[position].and_then(|recovery| {

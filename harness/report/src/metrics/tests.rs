@@ -265,6 +265,23 @@ fn a_sparse_load_proves_no_outage() {
 }
 
 #[test]
+fn time_in_which_no_write_was_scheduled_is_no_outage() {
+    let longest = |run: &Run| run.measure().metrics.write_outage.unwrap();
+    let sparse = paced(3_000, 0, &["write"], |_| QUICK).kill(100..200);
+    assert_eq!(sparse.measure().metrics.longest_failover().unwrap().time, 51 * MS);
+    assert_eq!((longest(&sparse).time, longest(&sparse).at_most), (51 * MS, Some(3_000 * MS)));
+    // The writes at 2 s and 3 s fail, and nothing tells when the outage began or ended.
+    let down =
+        paced(
+            1_000,
+            0,
+            &["write"],
+            |it| if (2_000..=3_000).contains(&it.due) { DOWN } else { QUICK },
+        );
+    assert_eq!((longest(&down).start, longest(&down).time), (1_950 * MS, 1_102 * MS));
+}
+
+#[test]
 fn recovery_starts_at_the_heal_and_is_no_quiet_time() {
     let run = down_if(|it| it.node == 1 && (1_000..8_000).contains(&it.due)).kill(1_000..2_000);
     assert_eq!(run.recovery().outcome, RecoveryOutcome::NotRecovered);

@@ -146,7 +146,7 @@ impl Launcher {
             Some(section) => scope.render_command("upgrade.migrate", &section.migrate)?,
             None => Vec::new(),
         };
-        let mut script = StartScript::default();
+        let mut script = StartScript::of_node(context, adapter.folder());
         if adapter.compose.is_some() {
             // A compose file takes values from the user's environment, which may be secret.
             script.comment(&format!("the service {} of the compose file", service.name));
@@ -155,7 +155,7 @@ impl Launcher {
             files.iter().for_each(|file| script.file(&file.path, &file.text, file.mode));
             script.command(&environment, &argv);
         }
-        script.record(context, adapter.folder());
+        script.record(context);
         let marker = context.log.with_file_name(MIGRATED);
         // A wrapper would report a missing program as an exit status of the node.
         let is_found_later = |argv: &[String]| {

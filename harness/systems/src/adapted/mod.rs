@@ -198,18 +198,14 @@ impl Nodes for AdaptedSystem {
             let init = &self.adapter.cluster.init;
             if !init.is_empty() && !self.is_initialized.load(Ordering::Relaxed) {
                 let timeout = self.adapter.node.start_timeout.unwrap_or(INIT_TIMEOUT);
-                let mut script = StartScript::default();
+                let mut script = StartScript::new(self.adapter.folder());
                 script
                     .command(&[], &scope.render_command("cluster.init", init).unwrap_or_default());
                 let output = self.commands.run(scope, "cluster.init", init, timeout).await?;
                 if let Some(run) =
                     self.commands.options.folder.as_ref().filter(|_| self.adapter.compose.is_none())
                 {
-                    script.append_to(
-                        &run.join("nodes/n1"),
-                        "Once all nodes run",
-                        self.adapter.folder(),
-                    );
+                    script.append_to(&run.join("nodes/n1"), "Once all nodes run");
                 }
                 self.wire.set_init_output(&output);
                 self.is_initialized.store(true, Ordering::Relaxed);

@@ -133,7 +133,7 @@ fn a_read_that_may_show_a_loss_joins_the_loss_and_a_stale_read_does_not() {
     let stale =
         |may_be_loss| outcome("a", &["pause"], &[if may_be_loss { doubtful } else { STALE }]);
     let counts = |runs: Vec<RunOutcome>| {
-        Vec::from_iter(finished(&campaign(runs)).items.iter().map(|it| it.runs))
+        Vec::from_iter(finished(&campaign(runs)).items.iter().map(|it| it.runs.runs))
     };
     assert_eq!(counts(vec![stale(true), run(&[LOST])]), [2]);
     assert_eq!(counts(vec![stale(true), run(&[LOST]), stale(false)]), [2, 1]);
@@ -200,6 +200,18 @@ fn a_finding_counts_the_runs_of_other_findings_that_had_its_failure() {
         Vec::from_iter(finished(&campaign).findings.iter().map(|it| it.describe_frequency())),
         ["in 1 run (1 run of other findings had it too)"; 2]
     );
+}
+
+#[test]
+fn an_experiment_is_not_counted_as_a_run() {
+    let mut campaign = campaign([run(&[LOST])]);
+    let about = finished(&campaign).findings[0].example.id();
+    let crash = "check = 'crash', message = 'panicked: no entry'";
+    campaign.journal.runs.push(follow_up(RunPurpose::Experiment(about), &[crash]));
+    let result = finished(&campaign);
+    let rows = result.items.iter().map(|item| item.runs.to_string());
+    assert_eq!(Vec::from_iter(rows), ["1 run", "1 experiment"]);
+    assert_eq!(result.findings[1].describe_frequency(), "in 1 experiment");
 }
 
 #[test]

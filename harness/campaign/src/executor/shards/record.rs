@@ -65,13 +65,18 @@ impl ShardRecord {
     }
 
     pub fn read(folder: &Path) -> anyhow::Result<ShardRecord> {
-        let value: serde_json::Value = serde_json::from_slice(&std::fs::read(folder.join(SHARD))?)?;
+        #[derive(Deserialize)]
+        struct Header {
+            #[serde(default)]
+            format: u32,
+        }
+        let bytes = std::fs::read(folder.join(SHARD))?;
+        let Header { format } = serde_json::from_slice(&bytes)?;
         anyhow::ensure!(
-            value["format"] == FORMAT,
-            "it was written by another version of Breakwater, in format {}",
-            value["format"]
+            format == FORMAT,
+            "it was written by another version of Breakwater, in format {format}"
         );
-        let record = ShardRecord::deserialize(value)?;
+        let record: ShardRecord = serde_json::from_slice(&bytes)?;
         anyhow::ensure!(is_below(&record.group), "{:?} is not a valid suite name", record.group);
         Ok(record)
     }

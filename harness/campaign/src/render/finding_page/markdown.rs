@@ -9,8 +9,8 @@ use crate::render::markdown::JobSummary;
 /// Number of calling functions to show for each traced event.
 const CALLERS: usize = 3;
 const ABOUT_SCRIPTS: &str = "Each node had an IP address of its own. To run all nodes on one Linux machine, \
-    replace the first three numbers of each address with `127.0.0`. Paths that begin with `./` are in the folder of \
-    the adapter file, and `harness` is the executable of Breakwater.";
+    replace the first three numbers of each address with `127.0.0`. Run the commands in the folder of \
+    the adapter file. `harness` is the executable of Breakwater.";
 
 const READ_FIRST: &str = "Read this report before you share it, and then delete this paragraph. The report \
     has the command lines, variables and configuration files of the nodes, with any passwords and keys.";

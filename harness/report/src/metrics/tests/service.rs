@@ -152,6 +152,15 @@ fn a_fault_without_a_majority_has_no_failover() {
 }
 
 #[test]
+fn a_fault_during_a_recovery_has_a_failover_that_no_limit_judges() {
+    let run = down_if(|it| (1_900..3_000).contains(&it.due));
+    let run = run.kill(1_000..2_000).hitting(&[2, 3]).kill(2_050..5_000).hitting(&[1]);
+    let second = run.measure().metrics.faults.remove(1);
+    assert_eq!(second.failover, None);
+    assert_eq!(second.failover_during_recovery.map(|it| it.time), Some(951 * MS));
+}
+
+#[test]
 fn writes_of_a_cut_off_node_do_not_hide_a_slow_failover() {
     let run = down_if(|it| it.node == 2 && (2_000..5_000).contains(&it.due)).kill(2_000..6_000);
     assert_eq!(run.limit("failover under 2s"), Invalid);

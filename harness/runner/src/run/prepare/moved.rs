@@ -63,14 +63,16 @@ pub fn in_this_checkout(recorded: &Path) -> Option<PathBuf> {
     name(recorded).zip(name(&own)).is_none_or(|(before, now)| before == now).then_some(own)
 }
 
-/// Lets a command line that runs the scenario of a finding test the user's checkout, as `confirm` does.
+/// Lets a command line that runs the scenario of a finding or of a run test the user's checkout, as `confirm` does.
 pub fn use_own_adapter_file(given: &mut Given) -> Result<(), BadUsage> {
     let path =
         given.values().scenario.clone().filter(|_| !given.has("adapter") && !given.has("system"));
     let read = path.and_then(|path| Some((Scenario::read(&path).ok()?, path)));
-    let Some((Scenario { finding: Some(finding), options, .. }, path)) = read else {
+    let Some((Scenario { finding, options, .. }, path)) = read else { return Ok(()) };
+    // A path in a scenario that the user has written is meant as it stands.
+    if finding.is_none() && !path.with_file_name("run.json").exists() {
         return Ok(());
-    };
+    }
     let Some(recorded) = options.get("adapter").map(PathBuf::from) else { return Ok(()) };
     let own = in_this_checkout(&recorded);
     if let Some(adapter_file) = &own {
@@ -78,7 +80,10 @@ pub fn use_own_adapter_file(given: &mut Given) -> Result<(), BadUsage> {
         given.set_adapter(adapter_file);
     }
     let spec = RunSpec::default().adapter(own.unwrap_or(recorded));
-    check_system(&followed_from(spec, &options, &path), &finding.system)
+    check_system(
+        &followed_from(spec, &options, &path),
+        &finding.map(|it| it.system).unwrap_or_default(),
+    )
 }
 
 /// Refuses to test a finding of this `system` on another one. Its adapter file was chosen by its path alone, and most

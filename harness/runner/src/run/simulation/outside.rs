@@ -231,26 +231,36 @@ fn trace(options: &ResolvedRun) -> anyhow::Result<Option<EndedSimulation>> {
         // The harness inside got the signal before it had a handler.
         exit_code::INTERRUPTED_TWICE if platform::stop::is_requested() => return Ok(None),
         status => {
-            let last_output = node_logs::tail(&folder.join(tracer::OUTPUT), OUTPUT_LINES);
-            let mut text = format!("the harness inside the simulation exited with code {status}");
-            // Otherwise they were just shown.
-            if options.is_silent() {
-                text += &format!(":\n{}", last_output.trim_end());
-            }
-            for limit in limits {
-                text += &format!("\nhint: {}", output::one_line(&limit));
-            }
-            if ["status 127", "not on the PATH"].iter().any(|sign| last_output.contains(sign)) {
-                let path = search_path::with_usual(&folders);
-                text += &format!(
-                    "\nhint: the PATH in the simulation is {path}; --search-path adds folders"
-                );
-            }
-            anyhow::bail!(text)
+            anyhow::bail!(describe_exit(options, &folder, status, &limits, &folders))
         }
     }
     say(options, &ended);
     Ok(Some(EndedSimulation { run_folder, info, data }))
+}
+
+/// Says why the harness inside the simulation in `folder` may have exited with this unexpected `status`.
+fn describe_exit(
+    options: &ResolvedRun,
+    folder: &Path,
+    status: i32,
+    limits: &[String],
+    folders: &str,
+) -> String {
+    let last_output = node_logs::tail(&folder.join(tracer::OUTPUT), OUTPUT_LINES);
+    let mut text = format!("the harness inside the simulation exited with code {status}");
+    // Otherwise they were just shown.
+    if options.is_silent() {
+        text += &format!(":\n{}", last_output.trim_end());
+    }
+    for limit in limits {
+        text += &format!("\nhint: {}", output::one_line(limit));
+    }
+    if ["status 127", "not on the PATH"].iter().any(|sign| last_output.contains(sign)) {
+        let path = search_path::with_usual(folders);
+        text +=
+            &format!("\nhint: the PATH in the simulation is {path}; --search-path adds folders");
+    }
+    text
 }
 
 fn world_options(

@@ -364,15 +364,8 @@ impl Dispatcher {
                 self.take_report(slot, report)?;
             }
             self.move_workers();
-            if nemesis.is_some() && self.stop.is_requested() && !out.interrupted {
-                out.interrupted = true;
-                self.scheduler.stop();
-            }
-            if nemesis.is_some() && out.proved.is_none() {
-                out.proved = self.options.fail_fast.as_ref().and_then(FailFast::proved_violation);
-                if out.proved.is_some() {
-                    self.scheduler.stop();
-                }
+            if nemesis.is_some() {
+                self.stop_if_asked_or_proved(out);
             }
             let now = self.options.began.elapsed();
             if nemesis.is_some() {
@@ -384,25 +377,12 @@ impl Dispatcher {
                 let events = self.history.events();
                 (self.options.progress)(&Progress { elapsed: now, events, faults: &faults });
             }
-            if self.cluster.as_ref().is_some_and(|cluster| cluster.take_outage()) {
-                self.scheduler.note_restart(now);
-            }
-            if let (Some(pace), Some(cluster)) = (self.scheduler.pace(), &self.cluster) {
-                pace.note_nodes(cluster.known_leaders().pop(), &cluster.known_positions(), now);
-            }
+            self.observe_cluster(now);
             if nemesis.is_some() && self.stop_at.take_if(|time| *time <= now).is_some() {
                 self.scheduler.stop();
             }
             if let Some(proof) = &under_load {
-                if proof.has_ended() {
-                    self.scheduler.stop();
-                }
-                proof.excuse(|workers, node| self.are_paused(workers, node));
-                if let Some(timetable) = proof.timetable() {
-                    self.scheduler.apply_timetable(timetable, now);
-                }
-                self.scheduler
-                    .start_recovery_operations(proof.needed_operations(self.options.began), now);
+                self.serve(proof, now);
             }
             if self.leaves_operations_open && nemesis.is_some() && self.scheduler.is_over(now) {
                 return Ok(());
@@ -457,14 +437,7 @@ impl Dispatcher {
                 }
                 records = nemesis_done => {
                     let records = records.ok_or(RunnerError::Nemesis)?;
-                    records.iter().for_each(|record| self.note_outage(record));
-                    if records.iter().any(|record| record.healed_time.is_some()) {
-                        self.scheduler.note_heal();
-                    }
-                    if let Some(pace) = self.scheduler.pace() {
-                        let now = self.options.began.elapsed();
-                        records.iter().for_each(|record| pace.note_fault(record, now));
-                    }
+                    self.observe_faults(&records);
                     self.record_faults(records, out)?;
                     // A short fault would otherwise begin and end between two progress lines.
                     progress_due = Duration::ZERO;
@@ -473,6 +446,54 @@ impl Dispatcher {
                 () = self.stop.wait(), if may_be_stopped => {}
                 () = tokio::time::sleep_until((self.options.began + wake).into()) => {}
             }
+        }
+    }
+
+    /// Ends the main phase if the user has stopped the run, or a violation is proved.
+    fn stop_if_asked_or_proved(&mut self, out: &mut Dispatched) {
+        if self.stop.is_requested() && !out.interrupted {
+            out.interrupted = true;
+            self.scheduler.stop();
+        }
+        if out.proved.is_none() {
+            out.proved = self.options.fail_fast.as_ref().and_then(FailFast::proved_violation);
+            if out.proved.is_some() {
+                self.scheduler.stop();
+            }
+        }
+    }
+
+    /// Tells the scheduler of an outage that has ended, and of the leader and the positions of the nodes.
+    fn observe_cluster(&mut self, now: Duration) {
+        if self.cluster.as_ref().is_some_and(|cluster| cluster.take_outage()) {
+            self.scheduler.note_restart(now);
+        }
+        if let (Some(pace), Some(cluster)) = (self.scheduler.pace(), &self.cluster) {
+            pace.note_nodes(cluster.known_leaders().pop(), &cluster.known_positions(), now);
+        }
+    }
+
+    /// Schedules the operations that prove the recovery from an episode.
+    fn serve(&mut self, proof: &ProofUnderLoad, now: Duration) {
+        if proof.has_ended() {
+            self.scheduler.stop();
+        }
+        proof.excuse(|workers, node| self.are_paused(workers, node));
+        if let Some(timetable) = proof.timetable() {
+            self.scheduler.apply_timetable(timetable, now);
+        }
+        self.scheduler.start_recovery_operations(proof.needed_operations(self.options.began), now);
+    }
+
+    /// Tells the scheduler of faults that have begun or ended.
+    fn observe_faults(&mut self, records: &[FaultRecord]) {
+        records.iter().for_each(|record| self.note_outage(record));
+        if records.iter().any(|record| record.healed_time.is_some()) {
+            self.scheduler.note_heal();
+        }
+        if let Some(pace) = self.scheduler.pace() {
+            let now = self.options.began.elapsed();
+            records.iter().for_each(|record| pace.note_fault(record, now));
         }
     }
 
