@@ -1,5 +1,6 @@
 //! Reads and checks one history, and verifies the result if requested.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,6 +12,7 @@ use workloads::checker::{
 use workloads::evidence::{self, Evidence};
 use workloads::history::{Operation, Process, Recording};
 
+use crate::anomalies::of_job;
 use crate::checker::Checker;
 use crate::history::Source;
 use crate::memory;
@@ -30,6 +32,8 @@ pub(crate) struct Job {
     pub(crate) doublecheck: bool,
     /// The workload of a combined run whose operations are checked. `None` for all operations.
     pub(crate) part: Option<Part>,
+    /// The file or the folder that was given.
+    pub(crate) path: PathBuf,
 }
 
 /// The result of a job.
@@ -152,6 +156,7 @@ fn read_and_judge(job: &Job, spending: &Spending, cpu: Duration) -> anyhow::Resu
             if proved == Some(false) && contradiction.is_none() {
                 notes.push("the verifier could not confirm the verdict".to_owned());
             }
+            check = of_job::name(check, job, &operations, spending);
             notes.extend(doubt_vacuous(&mut check, &operations));
             explain_lookalikes(&mut check, &operations);
             check

@@ -7,15 +7,20 @@
 //!             └─ on a thread of its own, watched (time, memory, Ctrl-C)  └─ Evidence ── verify
 //! ```
 //!
+//! [`anomalies`] names what is wrong with an invalid history, for `check` and for runs alike. It builds on
+//! [`visibility`], which follows each write, and on the check [`durability`].
+//!
 //! Budgets apply to the process as the kernel measures it: wall-clock time and resident memory,
 //! independent of the checker's own accounting. A checker that does not stop when asked to is
 //! abandoned.
 
+pub mod anomalies;
 pub mod args;
 pub mod budget;
 mod checker;
 pub mod commands;
 mod drawing;
+pub mod durability;
 mod faults;
 mod history;
 mod initial;
@@ -30,5 +35,6 @@ mod spending;
 mod table;
 mod text;
 pub mod usage;
+pub mod visibility;
 
 pub use table::{models, properties};

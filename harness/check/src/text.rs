@@ -37,6 +37,9 @@ pub(crate) fn render_verdict(name: &str, judged: &Judged, colour: Colour, width:
     if check.verdict == Verdict::Invalid || !check.anomalies.is_empty() {
         lines.extend(evidence(check, &judged.operations, width));
     }
+    if let Some(other) = check.named_in.as_ref().filter(|other| **other != check.name) {
+        lines.push(format!("  the check `{}` names this anomaly", one_line(other)));
+    }
     if !check.broken.is_empty() {
         lines.push(format!("  broken: {}", check.broken.join(", ")));
     }
@@ -67,7 +70,7 @@ fn partitions(check: &Check) -> Option<String> {
 fn evidence(check: &Check, operations: &[Operation], width: usize) -> Vec<String> {
     let moments = Moments::new(operations);
     let mut lines = Vec::new();
-    if let Some(first) = check.counterexamples.first() {
+    if let (Some(first), []) = (check.counterexamples.first(), &check.anomalies[..]) {
         lines.extend(told(&heading(first), &first.explanation));
         lines.push(String::new());
         lines.extend(indented(drawing::counterexample(first, &moments, width)));
@@ -79,7 +82,10 @@ fn evidence(check: &Check, operations: &[Operation], width: usize) -> Vec<String
         lines.extend(told(&title(anomaly), &anomaly.explanation));
         if !anomaly.operations.is_empty() {
             lines.push(String::new());
-            lines.extend(indented(drawing::anomaly(anomaly, &moments, width)));
+            lines.extend(indented(match check.counterexample_of(anomaly) {
+                Some(example) => drawing::counterexample(example, &moments, width),
+                None => drawing::anomaly(anomaly, &moments, width),
+            }));
         }
     }
     if check.anomalies.len() > ANOMALIES_MAX {

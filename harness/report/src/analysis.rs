@@ -5,7 +5,7 @@ use std::path::Path;
 
 use record::FaultRecord;
 use serde::{Serialize, Serializer};
-use workloads::checker::{Check, CounterexampleOperation, Verdict};
+use workloads::checker::{Check, CounterexampleOperation, Verdict, kinds};
 use workloads::history::Event;
 
 use crate::assertions::Assertions;
@@ -176,11 +176,11 @@ fn summary(
         sentences.push(recovery.clone());
     }
     sentences.push(found(results));
-    if let Some(explained) = first_counterexample(results) {
+    if let Some((kind, explained)) = first_counterexample(results) {
         let effects = RunEffects::of_run(run);
         let effects = effects.of(&run.workload);
         sentences.extend(foreign_answer::in_counterexample(explained, events, effects));
-        sentences.extend(circumstances(explained, results));
+        sentences.extend(circumstances(kind, explained, results));
         let installed =
             folder.map(|folder| node_log::snapshots_installed(folder, facts)).unwrap_or_default();
         sentences.extend(background::describe_background(
@@ -239,17 +239,21 @@ fn found(results: &Results) -> String {
 /// Maximum number of faults that a sentence lists. More are only counted.
 const FAULTS_TOLD: usize = 2;
 
-/// The operations of the counterexample that the report shows first.
-fn first_counterexample(results: &Results) -> Option<&Vec<CounterexampleOperation>> {
-    results.checks.iter().find_map(|check| {
-        let counterexamples = check.counterexamples.iter().map(|it| &it.operations);
-        let anomalies = check.anomalies.iter().map(|it| &it.operations);
-        counterexamples.chain(anomalies).find(|operations| !operations.is_empty())
-    })
+/// The kind, if it has one, and the operations of the example that the report shows first.
+fn first_counterexample(results: &Results) -> Option<(Option<&str>, &[CounterexampleOperation])> {
+    let invalid = results.checks.iter().filter(|it| it.verdict == Verdict::Invalid);
+    let examples = invalid
+        .filter(|it| !it.is_named_elsewhere() && !it.example_operations().is_empty())
+        .map(|it| (it.anomalies.first().map(|first| first.kind.as_str()), it.example_operations()));
+    examples.min_by_key(|(kind, _)| kinds::severity(kind.unwrap_or_default()))
 }
 
 /// Describes the faults that were active during a counterexample.
-fn circumstances(explained: &[CounterexampleOperation], results: &Results) -> Option<String> {
+fn circumstances(
+    kind: Option<&str>,
+    explained: &[CounterexampleOperation],
+    results: &Results,
+) -> Option<String> {
     let (from, to) = CounterexampleOperation::span(explained)?;
     let faults: Vec<&str> = results
         .fault_windows
@@ -266,8 +270,9 @@ fn circumstances(explained: &[CounterexampleOperation], results: &Results) -> Op
             format!("while {} were active", words::format_count(faults.len() as u64, "fault"))
         }
     };
+    let example = kind.map_or("counterexample".to_owned(), |kind| format!("example of `{kind}`"));
     Some(format!(
-        "The checker's first counterexample took place from {} to {}, {during}",
+        "The {example} took place from {} to {}, {during}",
         words::format_time(from),
         words::format_time(to)
     ))

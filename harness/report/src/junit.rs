@@ -78,10 +78,11 @@ fn check_case(check: &Check) -> TestCase {
         }
         Verdict::Invalid => {
             let mut status = non_success(NonSuccessKind::Failure, "invalid", &check.summary);
-            let explanations: Vec<String> = match check.counterexamples.first() {
-                Some(counterexample) => vec![counterexample.explanation.join("\n")],
-                None => shown::anomalies(&check).map(|one| one.explanation.join("\n")).collect(),
-            };
+            let explanations: Vec<String> =
+                match (check.counterexamples.first(), &check.anomalies[..]) {
+                    (Some(counterexample), []) => vec![counterexample.explanation.join("\n")],
+                    _ => shown::anomalies(&check).map(|one| one.explanation.join("\n")).collect(),
+                };
             if !explanations.is_empty() {
                 status.set_description(explanations.join("\n\n"));
             }

@@ -93,10 +93,10 @@ pub fn summary_with_metrics(
 /// An empty line, and then the counterexamples of these checks, each followed by an empty line.
 fn examples_text(checks: &[Check], colour: Colour) -> String {
     let mut blocks = Vec::new();
-    for check in checks.iter().map(shown::check) {
-        match check.counterexamples.first() {
-            Some(example) => blocks.push(counterexample_lines(&check, example, colour)),
-            None => {
+    for check in checks.iter().filter(|it| !it.is_named_elsewhere()).map(shown::check) {
+        match (check.counterexamples.first(), &check.anomalies[..]) {
+            (Some(example), []) => blocks.push(counterexample_lines(&check, example, colour)),
+            _ => {
                 blocks.extend(shown::anomalies(&check).map(|it| anomaly_lines(&check, it, colour)))
             }
         }

@@ -184,7 +184,7 @@ impl<'a> Findings<'a> {
 }
 
 /// The label of the `number`th operation: A, B, ..., Z, A1, B1, ...
-pub(super) fn label(number: usize) -> String {
+pub fn label(number: usize) -> String {
     let letter = char::from(b'A' + u8::try_from(number % 26).expect("less than 26"));
     match number / 26 {
         0 => letter.to_string(),

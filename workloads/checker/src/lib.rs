@@ -27,6 +27,7 @@ mod exercised;
 mod findings;
 pub mod isolation;
 mod kafka;
+pub mod kinds;
 pub mod linearizable;
 mod lock;
 mod long_fork;
@@ -55,6 +56,7 @@ mod watch;
 pub use anomaly_filter::{AnomalyFilter, check_filtered};
 pub use anomaly_kinds::anomaly_kinds;
 pub use exercised::{check_exercised, commonest_error};
+pub use findings::label;
 pub use lock::check_expiry;
 pub use lookalike::explain_lookalikes;
 pub use session::Guarantee;
@@ -116,9 +118,14 @@ pub struct Check {
     /// Sets of operations that no order explains, smallest first; empty unless invalid.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub counterexamples: Vec<Counterexample>,
-    /// Other anomalies, such as a cycle of transactions or a lost element.
+    /// The named anomalies, such as a lost write or a cycle of transactions. The first of each kind is the
+    /// example of that kind.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub anomalies: Vec<Anomaly>,
+    /// The check whose anomalies name this violation: this check, or another of its workload that has
+    /// found the same wrong data. None in the result of a checker whose anomalies were not told apart.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub named_in: Option<String>,
     /// The weakest consistency models that are violated, such as `snapshot-isolation`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub broken: Vec<String>,
@@ -136,6 +143,21 @@ impl Check {
         let of_anomaly = self.anomalies.first().map(|anomaly| &anomaly.operations[..]);
         let of_example = self.counterexamples.first().map(|example| &example.operations[..]);
         of_anomaly.or(of_example).unwrap_or_default()
+    }
+
+    /// Whether the anomalies of another check name the violation that this check has found.
+    pub fn is_named_elsewhere(&self) -> bool {
+        self.named_in.as_ref().is_some_and(|check| *check != self.name)
+    }
+
+    /// The counterexample with the operations of `anomaly`, which also has the longest valid order.
+    pub fn counterexample_of(&self, anomaly: &Anomaly) -> Option<&Counterexample> {
+        let labelled = |all: &[CounterexampleOperation]| {
+            Vec::from_iter(all.iter().map(|it| (it.label.clone(), it.invoke_index)))
+        };
+        self.counterexamples
+            .iter()
+            .find(|it| labelled(&it.operations) == labelled(&anomaly.operations))
     }
 
     /// A `sentence` of this check for readers, after the name of the workload if the check has one.
@@ -159,6 +181,7 @@ impl Check {
             partitions: None,
             counterexamples: Vec::new(),
             anomalies: Vec::new(),
+            named_in: None,
             broken: Vec::new(),
             measurements: Vec::new(),
             witness: Vec::new(),
@@ -204,6 +227,15 @@ pub struct Anomaly {
     pub wrong: Vec<usize>,
     /// Explanation in short sentences, for a reader who knows only the operations.
     pub explanation: Vec<String>,
+}
+
+impl Anomaly {
+    /// When the anomaly first showed: the end of the earliest wrong operation, or else of all operations.
+    pub fn moment(&self) -> Option<u64> {
+        let wrong = self.wrong.iter().filter_map(|position| self.operations.get(*position));
+        let end = || CounterexampleOperation::span(&self.operations).map(|(_, end)| end);
+        wrong.filter_map(|it| it.complete_time).min().or_else(end)
+    }
 }
 
 /// The reason why one operation comes before another.

@@ -14,11 +14,8 @@ pub fn explain_lookalikes(check: &mut Check, operations: &[Operation]) {
     }
     let Some(cause) = lookalike(operations) else { return };
     let counterexample = check.counterexamples.first_mut().map(|it| &mut it.explanation);
-    if let Some(steps) =
-        counterexample.or_else(|| check.anomalies.first_mut().map(|it| &mut it.explanation))
-    {
-        steps.push(cause);
-    }
+    let anomaly = check.anomalies.first_mut().map(|it| &mut it.explanation);
+    counterexample.into_iter().chain(anomaly).for_each(|steps| steps.push(cause.clone()));
 }
 
 /// A sentence about a value that was read, and a similar one that was written.

@@ -26,6 +26,8 @@ pub(crate) struct HotKeyGenerator {
     operations: u64,
     /// The latest known value of the hot key, which a cas expects.
     latest: Option<Value>,
+    /// The cold keys that are only read from now on.
+    retired: Vec<Value>,
     rng: ChaCha8Rng,
     last_value: u64,
 }
@@ -49,6 +51,7 @@ impl HotKeyGenerator {
             hot: 0,
             operations: 0,
             latest: None,
+            retired: Vec::new(),
             rng,
             last_value: 0,
         }
@@ -70,9 +73,10 @@ impl Generator for HotKeyGenerator {
     fn next(&mut self, _worker: usize) -> Invocation {
         let key = self.key();
         let latest = self.latest.clone().filter(|_| key == hot(self.hot));
+        let is_retired = self.retired.contains(&key);
         let key = Some(key);
         let draw = self.rng.random_range(0..100);
-        if draw < READ_PERCENT {
+        if draw < READ_PERCENT || is_retired {
             return Invocation { f: "read", key, value: Value::Null };
         }
         self.last_value += 1;
@@ -88,6 +92,8 @@ impl Generator for HotKeyGenerator {
     fn retire_key(&mut self, key: &Value) {
         if *key == hot(self.hot) {
             self.operations = OPERATIONS_PER_HOT_KEY;
+        } else if (0..COLD_KEYS).any(|it| cold(it) == *key) && !self.retired.contains(key) {
+            self.retired.push(key.clone());
         }
     }
 

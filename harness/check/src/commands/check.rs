@@ -223,6 +223,7 @@ fn job(args: &CheckArgs, file: &Path, model: &str, property: Option<&str>) -> an
         memory: args.memory_budget,
         doublecheck: args.doublecheck,
         part: None,
+        path: file.to_owned(),
     })
 }
 

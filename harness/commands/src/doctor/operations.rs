@@ -80,9 +80,7 @@ fn ignores_condition(trial: &Trial, events: &[Event]) -> bool {
 
 fn explain(check: &Check, events: &[Event]) -> Failure {
     let check = report::shown::check(check);
-    let counterexample = check.counterexamples.first().map(|first| &first.operations);
-    let evidence = counterexample.or(check.anomalies.first().map(|first| &first.operations));
-    let evidence = evidence.into_iter().flatten().take(TAIL_LINES).map(terminal::operation_line);
+    let evidence = check.example_operations().iter().take(TAIL_LINES).map(terminal::operation_line);
     // Values as a client program sees them.
     let shown = |event: &Event| {
         words::shorten(&serde_json::to_string(&event.value).unwrap_or_default(), VALUE_MAX)

@@ -56,8 +56,14 @@ impl<'a> Violation<'a> {
     ) -> Vec<Violation<'a>> {
         let mut all = Vec::new();
         for check in checks {
-            let counterexamples = check.counterexamples.iter().map(Proof::Counterexample);
-            for proof in counterexamples.chain(check.anomalies.iter().map(Proof::Anomaly)) {
+            let is_named = |example: &&Counterexample| {
+                let mut named = check.anomalies.iter().filter_map(|it| check.counterexample_of(it));
+                named.any(|it| std::ptr::eq(it, *example))
+            };
+            let others = check.counterexamples.iter().filter(|it| !is_named(it));
+            for proof in
+                check.anomalies.iter().map(Proof::Anomaly).chain(others.map(Proof::Counterexample))
+            {
                 all.push(Violation { check, proof, faults, position: all.len(), failure: None });
             }
         }
@@ -72,7 +78,10 @@ impl<'a> Violation<'a> {
     ) -> Vec<Violation<'a>> {
         let of = |checks| Violation::all(checks, Some(faults));
         let of_failures = examples.iter().filter_map(|(failure, check)| {
-            Some(Violation { failure: Some(failure), ..of(std::slice::from_ref(check)).pop()? })
+            Some(Violation {
+                failure: Some(failure),
+                ..of(std::slice::from_ref(check)).into_iter().next()?
+            })
         });
         let mut all = Vec::from_iter(of_failures);
         let identity = |violation: &Violation<'a>| {
@@ -124,7 +133,10 @@ impl<'a> Violation<'a> {
                 },
                 Proof::Anomaly(anomaly) => {
                     ol.explanation { @for step in &anomaly.explanation { li { (render_prose(step)) } } }
-                    (anomaly::figure(anomaly, faults, self.position, size))
+                    @match self.check.counterexample_of(anomaly) {
+                        Some(example) => (counterexample::figure(example, faults, self.position, size)),
+                        None => (anomaly::figure(anomaly, faults, self.position, size)),
+                    }
                 },
             }
             @if let Some(failure) = self.failure { p { (failure.times.links("")) } }

@@ -36,6 +36,8 @@ pub use report::checklist::{
     REPLICAS, START, TERMS,
 };
 pub use stacks::Stack;
+pub(crate) use workloads::checker::kinds::{COUNTER_TOO_LOW, LOST_WRITE, POSSIBLE_LOSS};
+pub use workloads::checker::kinds::{IMPOSSIBLE_RESULT, REPLICA_BEHIND, STALE_READ, WENT_BACK};
 
 /// The check of a rule of `[logs.agree]` is named by this prefix and the rule's name. Its failure has the
 /// check [`AGREEMENT`], and the rule as its [`Signature::name`].
@@ -51,27 +53,8 @@ const STATUS: &str = "status";
 
 /// The anomalies that prove that the system lost data.
 pub const LOSSES: [&str; 3] = ["lost-element", "lost-row", LOST_WRITE];
-/// The anomaly of an acknowledged write that no node shows, even after the time to catch up.
-pub(crate) const LOST_WRITE: &str = "lost-write";
-/// A counter's name for [`LOST_WRITE`].
-pub(crate) const COUNTER_TOO_LOW: &str = "counter-too-low";
-/// The anomaly of an acknowledged write that some nodes show, and that another node never shows.
-pub const REPLICA_BEHIND: &str = "replica-behind";
-/// The anomaly of a read that returned a state from before the restart of its node.
-pub const WENT_BACK: &str = "went-back";
-/// The anomaly of a history that is linearizable except that reads returned outdated values.
-pub const STALE_READ: &str = "stale-read";
-/// The anomaly of a read that missed a write, where the run cannot tell whether that write was late or lost.
-pub(crate) const POSSIBLE_LOSS: &str = "possible-loss";
-/// The anomaly of a violation of linearizability for which no more specific anomaly was found.
-pub const IMPOSSIBLE_RESULT: &str = "impossible-result";
 /// The name under which earlier releases reported every violation of linearizability but stale reads.
 pub const NOT_LINEARIZABLE: &str = "not-linearizable";
-/// The anomaly of a read that returned a value which no client had written.
-pub(crate) const UNWRITTEN_VALUE: &str = "unwritten-value";
-/// The anomaly in which an indeterminate (`info`) write was read and later disappeared, while no
-/// acknowledged write was lost.
-pub(crate) const VANISHED_WRITE: &str = "vanished-write";
 
 /// Whether the check named `check` examines the history of a workload, as `linearizable` does and
 /// `crash` does not.
@@ -250,14 +233,6 @@ impl Failure {
     /// The operations of the counterexample. Empty for a failure that has none, such as a crash.
     pub fn operations(&self) -> &[CounterexampleOperation] {
         self.check.example_operations()
-    }
-
-    /// The time at which the counterexample was complete. `None` unless the failure violates
-    /// linearizability, because the proofs of other checks may depend on later operations.
-    pub(crate) fn proved_at(&self) -> Option<u64> {
-        let is_whole_proof =
-            self.check.name == "linearizable" && !self.check.counterexamples.is_empty();
-        Some(self.span.as_ref().filter(|_| is_whole_proof)?.end)
     }
 
     /// The checker's explanation of why the counterexample is illegal, one sentence per step.

@@ -1,10 +1,12 @@
 //! Checks the history of a run with the checkers of its workloads, and with the check `durability`.
 
-pub(crate) mod durability;
 pub mod exercised;
 pub mod test_commands;
 
+use check::anomalies::{self, History};
+use check::durability::{self, Durability};
 use check::promise::{self, Part};
+use check::visibility::Visibility;
 use nemesis::record::FaultRecord;
 use report::checklist;
 use report::effects::RunEffects;
@@ -12,11 +14,26 @@ use report::results::RunFacts;
 use workloads::checker::{Budget, Check, Verdict};
 use workloads::history::{Event, EventKind};
 
-use self::durability::Durability;
-use super::visibility::Visibility;
-
-/// The checks of each workload, on its own operations.
+/// The checks of each workload, on its own operations, with their anomalies named.
 pub fn checks(
+    parts: &[Part],
+    effects: &RunEffects,
+    events: &[Event],
+    faults: &[FaultRecord],
+    facts: &RunFacts,
+    budget: &dyn Budget,
+) -> Vec<Check> {
+    let mut all = verdicts(parts, effects, events, faults, facts, budget);
+    let of_part = |part: &Part| {
+        let own = all.extract_if(.., |it| it.workload.as_deref() == part.label()).collect();
+        let (events, effects) = (&part.clients.events(events), effects.of(part.workload.name));
+        anomalies::name(own, History { part, events, effects, faults, facts, limit: None })
+    };
+    parts.iter().flat_map(of_part).collect()
+}
+
+/// Like [`checks`], without the time that it takes to name the anomalies.
+pub(super) fn verdicts(
     parts: &[Part],
     effects: &RunEffects,
     events: &[Event],

@@ -33,7 +33,6 @@ pub mod records;
 pub mod simulation;
 pub mod spec;
 pub mod start;
-mod visibility;
 pub mod watchers;
 
 use std::path::Path;

@@ -8,10 +8,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use history::{Operation, Outcome as Ended, Value};
 
 use super::cycle::{elements, reads, writes};
-use super::document::Claim;
-use super::impossible::all_explained;
+use super::document::{Claim, ImpossibleSet};
+use super::impossible::{all_explained, verify_impossible};
 use super::verify::{History, Outcome};
 use super::{Kept, Object, missed};
+
+/// The anomalies whose evidence is a few operations that no order explains.
+const WITHOUT_ORDER: [&str; 3] = ["impossible-result", "unwritten-value", "vanished-write"];
 
 /// Whether the claimed anomaly is in the history.
 pub(super) fn verify_claim(
@@ -33,7 +36,14 @@ pub(super) fn verify_claim(
         ("counter", kind) if is_miss || kind.starts_with("counter-") => {
             missed::is_out_of_bounds(&few, kind != "counter-too-high", history)
         }
-        _ if is_miss && few.len() == 2 => Some(missed::is_missed(few[0], few[1], history)),
+        _ if is_miss && few.iter().skip(1).any(|it| missed::is_missed(few[0], it, history)) => {
+            Some(true)
+        }
+        _ if property == "linearizable"
+            && (is_miss || WITHOUT_ORDER.contains(&claim.kind.as_str())) =>
+        {
+            Some(has_no_order(&few, model, &claim.key, history))
+        }
         ("list-append" | "rw-register", kind) => {
             if property.contains("read-uncommitted") {
                 return Outcome::Unproved(format!("{property} may allow {kind}"));
@@ -62,6 +72,19 @@ pub(super) fn verify_claim(
         }
         None => Outcome::Unproved(format!("there is no rule for {} of {model}", claim.kind)),
     }
+}
+
+/// Whether no order explains those of the operations that are on the object `key`.
+fn has_no_order(
+    few: &[&Operation],
+    model: &str,
+    key: &Option<Value>,
+    history: &History<'_>,
+) -> bool {
+    let operations = few.iter().filter(|it| it.key == *key).map(|it| it.invoke_index).collect();
+    let set = ImpossibleSet { key: key.clone(), operations };
+    Object::new(model, history.initial)
+        .is_some_and(|start| verify_impossible(&set, model, &start, history) == Outcome::Confirmed)
 }
 
 /// Whether no order of all operations on an object keeps the order of each process.

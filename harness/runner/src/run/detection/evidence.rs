@@ -11,12 +11,12 @@ use report::numbers::RecoveryOutcome;
 use report::recorded_run::{self, RecordedRun};
 use report::results::{ADAPTER_FILE, Results, RunInfo};
 use systems::own_load::is_final_check;
-use workloads::checker::{Check, Omission, Verdict};
+use workloads::checker::{Check, Omission, Verdict, kinds};
 use workloads::history::EventKind;
 
 use crate::failure::{
-    COMMANDS, EarlyFailure, Evidence, Failure, FaultsAndSettings, HARNESS, InconclusiveCheck,
-    InconclusiveKind, RECOVERY, RunConditions, Signature,
+    AGREEMENT, COMMANDS, EarlyFailure, Evidence, Failure, FaultsAndSettings, HARNESS,
+    InconclusiveCheck, InconclusiveKind, RECOVERY, RunConditions, Signature,
 };
 use crate::run::records::{CHOSEN_SETTINGS, SETTINGS};
 use crate::run::spec::unusual::unusual_options;
@@ -63,7 +63,7 @@ pub fn read(run: &Path, results: Option<&Results>) -> Evidence {
     {
         inconclusive.kind = InconclusiveKind::Undecided;
     }
-    let early = failures.iter().flat_map(|failure| early_failures(failure, &faults)).collect();
+    let early = failures.iter().filter_map(|failure| early_failures(failure, &faults)).collect();
     let mut evidence = Evidence { early, ..Evidence::default() };
     evidence.set_failures(&failures);
     let failures = &mut evidence.failures;
@@ -112,23 +112,27 @@ pub fn read(run: &Path, results: Option<&Results>) -> Evidence {
     }
 }
 
-/// Records which fault classes had begun when `failure` happened. Empty if all classes of the run
+/// Records which fault classes had begun when `failure` happened. `None` if all classes of the run
 /// had begun, or if the time is unknown.
-fn early_failures(failure: &Failure, faults: &[FaultRecord]) -> Vec<EarlyFailure> {
-    let fault_class_starts = detection::fault_class_starts(faults);
-    let begun_by = |time: u64| {
-        let begun = fault_class_starts.iter().filter(|(_, beginning)| **beginning <= time);
-        BTreeSet::from_iter(begun.map(|(class, _)| *class))
+fn early_failures(failure: &Failure, faults: &[FaultRecord]) -> Option<EarlyFailure> {
+    let first = failure.check.anomalies.first()?;
+    // The proofs of other anomalies may depend on operations after their examples.
+    let is_dated = failure.signature.check == AGREEMENT
+        || (kinds::is_general(&first.kind) || failure.signature.is_missing_write())
+            && !first.wrong.is_empty();
+    if !is_dated {
+        return None;
+    }
+    let moment = first.moment()?;
+    let classes_by = |time: u64| {
+        // A fault may act between its planned time and the time of its record.
+        let begun = faults
+            .iter()
+            .filter(|it| it.installed_time.is_some_and(|at| at.min(it.planned_time) <= time));
+        BTreeSet::from_iter(begun.filter_map(|fault| FaultClass::of(&fault.kind)))
     };
-    let at = |signature: Option<Signature>, time: Option<u64>| {
-        let early = EarlyFailure { failure: signature?, faults: begun_by(time?) };
-        (early.faults.len() < fault_class_starts.len()).then_some(early)
-    };
-    let proved = at(
-        Some(failure.signature.clone()),
-        failure.first_sign.into_iter().chain(failure.proved_at()).min(),
-    );
-    proved.into_iter().chain(at(failure.signature.as_stale_read(), failure.violated_by)).collect()
+    let early = EarlyFailure { failure: failure.signature.clone(), faults: classes_by(moment) };
+    (early.faults != classes_by(u64::MAX)).then_some(early)
 }
 
 /// Whether any operation succeeded after the final heal of the run in the folder `run`.

@@ -1,42 +1,53 @@
-//! The failures that the checks of a workload's history show. Pure.
+//! Turns the named anomalies in the checks of a history into failures. Pure.
 
 use std::collections::BTreeSet;
 
+use check::anomalies::{self, History};
 use check::promise::Part;
+use check::visibility::real_time_property;
+use report::effects::RunEffects;
 use report::recorded_run::RecordedRun;
-use workloads::checker::evidence::{Evidence, Outcome};
-use workloads::checker::isolation::level_allows;
-use workloads::checker::{Anomaly, Check, CheckOptions, CounterexampleOperation};
-use workloads::history::{self, Event, EventKind};
+use workloads::checker::evidence::{self, Evidence, Outcome};
+use workloads::checker::{Anomaly, Check, CheckOptions, kinds};
+use workloads::history::{self, Operation};
 
-use super::{LINEARIZABLE, wrong_data};
-use crate::failure::{
-    AGREEMENT, AGREEMENT_PREFIX, ASSERTIONS, Failure, IMPOSSIBLE_RESULT, Signature, VANISHED_WRITE,
-};
+use crate::failure::{AGREEMENT, AGREEMENT_PREFIX, ASSERTIONS, DURABILITY, Failure, Signature};
 
 /// The failures that the `invalid` checks of one workload show.
 pub(super) fn failures(invalid: &[&Check], part: &Part, run: &RecordedRun) -> Vec<Failure> {
-    let events = part.clients.events(&run.events);
-    let mut found = wrong_data::classify(invalid, part, &events, run);
-    verify(&mut found, part, &events);
-    found
+    let events = &part.clients.events(&run.events);
+    let mut checks = Vec::from_iter(invalid.iter().copied().cloned());
+    // Earlier releases stored the results of the checkers without naming their anomalies.
+    if checks.iter().any(|check| check.named_in.is_none()) {
+        let effects = RunEffects::of_run(&run.info);
+        let (effects, faults, facts) = (effects.of(part.workload.name), &run.faults, &run.facts);
+        checks =
+            anomalies::name(checks, History { part, events, effects, faults, facts, limit: None });
+    }
+    let operations = history::operations(events).unwrap_or_default();
+    let of_own = |check: &Check| {
+        // Accepted findings know a missing write by the property that it violates.
+        let name = match real_time_property(part) {
+            Some(property) if check.name == DURABILITY => property,
+            _ => &check.name,
+        };
+        of_check(&Check { name: name.to_owned(), ..check.clone() }, Some(part.workload.name))
+    };
+    let failures = checks.iter().filter(|check| !check.is_named_elsewhere()).flat_map(of_own);
+    failures.map(|it| Failure { is_verified: verify(&it.check, part, &operations), ..it }).collect()
 }
 
-/// Lets the verifier, which shares no code with the checkers, compare each counterexample with the history.
-pub(super) fn verify(failures: &mut [Failure], part: &Part, events: &[Event]) {
-    let Ok(operations) = history::operations(events) else { return };
+/// Lets the verifier, which shares no code with the checkers, compare the example of `check` with the history.
+fn verify(check: &Check, part: &Part, operations: &[Operation]) -> Option<bool> {
     let options = CheckOptions { total: part.workload.total, ..CheckOptions::default() };
     let expectations = part.expectations();
-    for failure in failures {
-        let own = expectations.iter().find(|expected| expected.property == failure.check.name);
-        let Some(expected) = own.or(expectations.first()) else { continue };
-        let evidence = Evidence::of(&failure.check, expected.model, expected.property, &options);
-        failure.is_verified =
-            match workloads::checker::evidence::verify(&evidence, &operations).outcome {
-                Outcome::Confirmed => Some(true),
-                Outcome::Refuted(_) => Some(false),
-                Outcome::Unproved(_) => None,
-            };
+    let own = expectations.iter().find(|expected| expected.property == check.name);
+    let expected = own.or(expectations.first()).filter(|_| !operations.is_empty())?;
+    let evidence = Evidence::of(check, expected.model, expected.property, &options);
+    match evidence::verify(&evidence, operations).outcome {
+        Outcome::Confirmed => Some(true),
+        Outcome::Refuted(_) => Some(false),
+        Outcome::Unproved(_) => None,
     }
 }
 
@@ -44,50 +55,48 @@ pub(super) fn verify(failures: &mut [Failure], part: &Part, events: &[Event]) {
 pub(super) fn of_check(check: &Check, workload: Option<&str>) -> Vec<Failure> {
     if let Some(rule) = check.name.strip_prefix(AGREEMENT_PREFIX) {
         let signature = Signature { name: Some(rule.to_owned()), ..Signature::of_check(AGREEMENT) };
-        let failure = Failure::shown_by(signature, check.clone());
-        return vec![Failure { first_sign: failure.span.as_ref().map(|it| it.end), ..failure }];
+        return vec![Failure::shown_by(signature, check.clone())];
     }
-    let mut examples = Vec::from_iter(&check.anomalies);
-    if examples.iter().any(|anomaly| !level_allows(&check.name, &anomaly.kind)) {
-        examples.retain(|anomaly| !level_allows(&check.name, &anomaly.kind));
+    let whole =
+        Signature { workload: workload.map(str::to_owned), ..Signature::of_check(&check.name) };
+    if check.anomalies.is_empty() {
+        return vec![Failure::shown_by(whole, check.clone())];
     }
-    if examples.is_empty() {
-        return vec![failure(
-            check,
-            workload,
-            (check.name == LINEARIZABLE).then_some(IMPOSSIBLE_RESULT),
-        )];
-    }
-    let has_vanished = |anomaly: &Anomaly| {
-        anomaly.kind == "lost-element"
-            && anomaly.operations.iter().any(|it| it.f == "add" && it.outcome == EventKind::Info)
+    let of_anomaly = |anomaly: &Anomaly| {
+        let kind = Some(anomaly.kind.clone());
+        let (signature, summary) = if check.name == ASSERTIONS {
+            let summary = anomaly.explanation.first().unwrap_or(&anomaly.kind).clone();
+            (Signature { name: kind, ..whole.clone() }, summary)
+        } else if check.named_in.is_some() {
+            (Signature { anomaly: kind, ..whole.clone() }, kinds::describe(&anomaly.kind))
+        } else {
+            (Signature { anomaly: kind, ..whole.clone() }, check.summary.clone())
+        };
+        let counterexamples = Vec::from_iter(check.counterexample_of(anomaly).cloned());
+        let anomalies = vec![anomaly.clone()];
+        let named_in = None;
+        Failure::shown_by(
+            signature,
+            Check { summary, anomalies, counterexamples, named_in, ..check.clone() },
+        )
     };
     let mut seen = BTreeSet::new();
-    let kinds = Vec::from_iter(examples.iter().copied().filter(|it| seen.insert(&it.kind)));
-    let of_example = |first: &Anomaly| {
-        // The checker puts its clearest and most serious example first. Of the like ones, the earliest is
-        // shown, so that a title does not name a fault which began after the failure.
-        let shape = |it: &Anomaly| (it.operations.len(), has_vanished(it));
-        let like = examples.iter().filter(|it| it.kind == first.kind && shape(it) == shape(first));
-        let end = |it: &&&Anomaly| CounterexampleOperation::span(&it.operations).map(|it| it.1);
-        let anomaly = like.min_by_key(end).map_or(first, |it| it);
-        let alone = Check { anomalies: vec![anomaly.clone()], ..check.clone() };
-        let kind = if has_vanished(anomaly) { VANISHED_WRITE } else { &anomaly.kind };
-        let mut failure = failure(&alone, workload, Some(kind));
-        if check.name == ASSERTIONS {
-            failure.signature.name = failure.signature.anomaly.take();
-            failure.check.summary.clone_from(anomaly.explanation.first().unwrap_or(&anomaly.kind));
-        }
-        failure
-    };
-    kinds.into_iter().map(of_example).collect()
+    check.anomalies.iter().filter(|it| seen.insert(&it.kind)).map(of_anomaly).collect()
 }
 
-pub(super) fn failure(check: &Check, workload: Option<&str>, anomaly: Option<&str>) -> Failure {
-    let signature = Signature {
-        workload: workload.map(str::to_owned),
-        anomaly: anomaly.map(str::to_owned),
-        ..Signature::of_check(&check.name)
-    };
-    Failure::shown_by(signature, check.clone())
+#[cfg(test)]
+mod tests {
+    use check::anomalies::restarts::{MAY_DESTROY, RESTARTS};
+    use nemesis::FaultClass;
+
+    #[test]
+    fn the_names_of_anomalies_know_each_fault_that_may_cost_a_node_its_state() {
+        for kind in nemesis::fault::FAULTS.iter().map(|kind| kind.name) {
+            let class = FaultClass::of(kind).unwrap();
+            let restarts = [FaultClass::Restart, FaultClass::Shutdown, FaultClass::PowerLoss];
+            assert_eq!(RESTARTS.contains(&kind), restarts.contains(&class), "{kind}");
+            let may_destroy = class >= FaultClass::Command && !restarts.contains(&class);
+            assert_eq!(MAY_DESTROY.contains(&kind), may_destroy, "{kind}");
+        }
+    }
 }

@@ -3,35 +3,27 @@
 //!
 //! ```text
 //! nodes: crashes, recovery, start ──> node-failures.json ──┐
-//! checks of the history ── wrong_data ─────────────────────┼──> failures.json ──> Evidence
+//! checks of the history ── history ────────────────────────┼──> failures.json ──> Evidence
 //! assertions, test commands, other checks ─────────────────┘
 //! ```
 //!
 //! | file | job |
 //! |---|---|
 //! | `mod.rs` | builds, writes and reads the list |
-//! | `wrong_data.rs` | tells lost writes, stale reads and other wrong data apart |
+//! | `history.rs` | turns the named anomalies of a history into failures |
 //! | `causes.rs` | links exits and failed recoveries to the crash that caused them |
-//! | `stale_reads.rs` | decides whether stale reads alone explain an invalid history |
-//! | `unwritten.rs` | finds reads of values that no client wrote |
-//! | `first_violation.rs` | finds the faults that began too late to have caused a violation |
 //! | `evidence.rs` | adds the inconclusive checks and the conditions of the run |
 //! | `stacks.rs` | shows the stacks of crashes, or the command that records them |
 //! | `stored.rs` | reconstructs the failures of nodes for runs of earlier releases |
 
 pub mod causes;
 pub mod evidence;
-mod first_violation;
 mod history;
 pub mod stacks;
-mod stale_reads;
 mod stored;
-mod unwritten;
-mod wrong_data;
 
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::time::Duration;
 
 use check::promise;
 use platform::output::one_line;
@@ -45,7 +37,6 @@ use report::{files, node_log, terminal};
 use workloads::checker::Verdict;
 use workloads::history::{Event, EventKind};
 
-pub(crate) use self::first_violation::fault_class_starts;
 use self::history::of_check;
 use super::logs::crashes::OF_NODES;
 use super::logs::node_logs;
@@ -57,10 +48,6 @@ use crate::run::judging::test_commands;
 use crate::run::phases::terms;
 
 const FILE: &str = "failures.json";
-const LINEARIZABLE: &str = "linearizable";
-/// Time limit for checking a modified copy of an invalid history, to classify its failure.
-const TIME_MAX: Duration = Duration::from_secs(30);
-const MEMORY_MAX: usize = 1 << 30;
 /// Maximum number of counterexamples in the summary of a run, and (below) of the failures that it names.
 const EXAMPLES_MAX: usize = 3;
 const FOUND_MAX: usize = 10;

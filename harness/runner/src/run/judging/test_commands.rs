@@ -3,12 +3,13 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
+use check::anomalies::examples::one_operation;
 use nemesis::record::FaultRecord;
 use record::commands::SINGLETON;
 use report::operations::{TimedOperation, pair_events};
 use report::words;
 use systems::own_load::{ASSERT, FIRST, failed_command, is_failure};
-use workloads::checker::{Anomaly, Check, CounterexampleOperation, Verdict, commonest_error};
+use workloads::checker::{Anomaly, Check, Verdict, commonest_error};
 use workloads::history::{Event, EventKind, Value};
 
 use crate::failure::{COMMANDS, Failure, Signature, without_numbers};
@@ -152,35 +153,6 @@ pub(in crate::run) fn failures(events: &[Event]) -> Vec<Failure> {
 fn anomaly(operation: &TimedOperation<'_>) -> Anomaly {
     let explanation = format!("A {}", error(operation).unwrap_or_default());
     one_operation(name(operation), operation, name(operation).to_owned(), explanation)
-}
-
-/// An anomaly that one operation shows, which the explanation calls A.
-pub(in crate::run) fn one_operation(
-    kind: &str,
-    operation: &TimedOperation<'_>,
-    text: String,
-    explanation: String,
-) -> Anomaly {
-    let TimedOperation { process, invocation, .. } = *operation;
-    let shown = CounterexampleOperation {
-        label: "A".to_owned(),
-        process,
-        node: invocation.node.as_deref().map(str::to_owned),
-        f: invocation.f.to_string(),
-        text,
-        outcome: operation.outcome(),
-        invoke_index: invocation.index,
-        invoke_time: invocation.time,
-        complete_time: operation.end(),
-    };
-    Anomaly {
-        kind: kind.to_owned(),
-        key: invocation.key.clone(),
-        operations: vec![shown],
-        edges: Vec::new(),
-        wrong: vec![0],
-        explanation: vec![explanation],
-    }
 }
 
 #[cfg(test)]

@@ -1,11 +1,15 @@
 //! Notices during a run that a read of a register has missed an acknowledged write. Pure.
 //!
 //! The next write to that key would erase the evidence, so the scheduler lets the generator move to a
-//! new key. This only chooses what is tested; `run::visibility` and the checkers decide.
+//! new key. A write that is already open may still erase it, so the same node is also asked again: if it
+//! misses that write too, the final reads prove that the node lags. This only chooses what is tested; the
+//! checkers decide.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use record::NodeId;
+use workloads::generator::Invocation;
 use workloads::history::{Event, EventKind, Value};
 
 /// The acknowledged writes to each key of one workload whose written values never repeat.
@@ -14,6 +18,10 @@ pub(super) struct MissedWrites {
     keys: BTreeMap<Value, Vec<AcknowledgedWrite>>,
     /// Whether the workload deletes keys. An empty read may then have seen a delete that is still open.
     has_deletes: bool,
+    /// For each key with a missed write, how often each node was asked again.
+    repetitions: BTreeMap<(Value, Option<NodeId>), usize>,
+    /// The key that the next worker of each node reads.
+    due: BTreeMap<Option<NodeId>, Value>,
 }
 
 struct AcknowledgedWrite {
@@ -25,10 +33,26 @@ struct AcknowledgedWrite {
 /// Number of a key's latest writes that are remembered. A read that is further behind goes unnoticed,
 /// unless it finds the key empty.
 const WRITES_MAX: usize = 64;
+/// Maximum number of times that a read of one key is repeated through one node.
+const REPETITIONS_MAX: usize = 2;
 
 impl MissedWrites {
     pub(super) fn new(has_deletes: bool) -> MissedWrites {
         MissedWrites { has_deletes, ..MissedWrites::default() }
+    }
+
+    /// Asks for another read of `key` through the `node` that was behind.
+    pub(super) fn repeat(&mut self, key: &Value, node: Option<NodeId>) {
+        let count = self.repetitions.entry((key.clone(), node)).or_default();
+        if *count < REPETITIONS_MAX {
+            *count += 1;
+            self.due.insert(node, key.clone());
+        }
+    }
+
+    /// The read that replaces the next operation of a worker of `node`, if one is due.
+    pub(super) fn next(&mut self, node: Option<NodeId>) -> Option<Invocation> {
+        Some(Invocation { f: "read", key: Some(self.due.remove(&node)?), value: Value::Null })
     }
 
     /// Takes note of an operation that was `sent` and has completed `now`. Returns whether it is a read
@@ -62,6 +86,18 @@ impl MissedWrites {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_read_is_repeated_through_its_node_a_few_times() {
+        let mut watch = MissedWrites::new(false);
+        let [own, other] = [1, 2].map(|number| Some(NodeId(number)));
+        let repeated = [(); REPETITIONS_MAX + 1].map(|()| {
+            watch.repeat(&7.into(), own);
+            assert!(watch.next(other).is_none());
+            watch.next(own).and_then(|read| read.key)
+        });
+        assert_eq!(repeated, [Some(7.into()), Some(7.into()), None]);
+    }
 
     #[test]
     fn only_a_read_that_was_sent_after_a_newer_acknowledgement_is_behind() {

@@ -308,6 +308,7 @@ impl Scheduler {
             && watch.is_behind(completion, sent.time, now)
         {
             source.generator.retire_key(key);
+            watch.repeat(key, state.node);
         }
         // The final operations have no schedule that they could be behind.
         if self.options.rate.is_none() || matches!(self.phase, Phase::Final(_)) {
@@ -622,13 +623,16 @@ impl Scheduler {
     fn generate(&mut self, worker: usize, now: Duration) -> Waiting {
         let state = &mut self.workers[worker];
         let due = state.next_start();
-        let Source { generator, workers, first_reads, read_only_exception, gap, .. } =
-            &mut self.sources[state.source];
+        let Source {
+            generator, workers, first_reads, missed_writes, read_only_exception, gap, ..
+        } = &mut self.sources[state.source];
         read_only_exception.set(now >= self.writes_from);
         state.latest = now;
         let first_read = first_reads.next(now);
         let is_first_read = first_read.is_some();
-        let invocation = first_read.unwrap_or_else(|| generator.next(worker - workers.start));
+        let invocation = first_read
+            .or_else(|| missed_writes.as_mut()?.next(state.node))
+            .unwrap_or_else(|| generator.next(worker - workers.start));
         // Uniform over [0, 2 gap): irregular, but with the requested rate.
         let gap = gap.mul_f64(self.rng.random_range(0.0..2.0));
         state.extra = Duration::MAX;

@@ -5,13 +5,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use check::visibility::{FinalState, ObjectKind, Visibility, forbids_stale_reads};
 use report::operations::pair_events;
 use workloads::generator::Invocation;
 use workloads::history::{Event, EventKind};
 
 use crate::run::load::runner::{Dispatcher, RunnerError};
 use crate::run::prepare::resolved::ResolvedRun;
-use crate::run::visibility::{FinalState, ObjectKind, Visibility, forbids_stale_reads};
 
 /// The first pause. It doubles, so that a lost element costs only a few reads of a large set.
 const FIRST_PAUSE: Duration = Duration::from_millis(250);

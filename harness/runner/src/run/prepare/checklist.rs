@@ -1,11 +1,11 @@
 //! Fixes the list of a run's checks, from its options alone. Pure, apart from one environment variable.
 
+use check::visibility::ObjectKind;
 use report::checklist::{self, COMPLETE, CONTROL, CRASH, Checklist, LIMIT, LIMITS, RunTraits};
 use report::metrics::Limit;
 
 use super::resolved::ResolvedRun;
 use crate::run::spec::FinalReads;
-use crate::run::visibility::ObjectKind;
 
 /// The environment variable with which a command tells its runs that it gathers some evidence across all
 /// of them. The value lists waivers, such as `control,limits`.

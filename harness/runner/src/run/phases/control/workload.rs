@@ -69,7 +69,7 @@ fn checks(
     };
     let spec = &options.spec;
     let budget = CheckBudget::start(spec.check_time_budget, spec.check_memory_budget);
-    judging::checks(&options.parts, &options.effects(), &events, &[], &facts, &budget)
+    judging::verdicts(&options.parts, &options.effects(), &events, &[], &facts, &budget)
 }
 
 /// Whether the history is invalid before anything was broken.

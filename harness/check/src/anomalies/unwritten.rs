@@ -3,22 +3,22 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use check::promise::Part;
 use report::operations::{TimedOperation, pair_events};
 use report::words;
+use workloads::checker::Anomaly;
+use workloads::checker::kinds::UNWRITTEN_VALUE;
 use workloads::history::{Event, EventKind, Value};
 
-use crate::failure::{Failure, Signature, UNWRITTEN_VALUE};
-use crate::run::judging::test_commands::one_operation;
+use super::examples::one_operation;
+use crate::promise::Part;
 
 /// The checker models in which a read must return the argument of a single write.
 const MODELS: [&str; 3] = ["register", "cas-register", "kv"];
-/// Maximum number of characters of a value or an error that is quoted in a failure's summary.
+/// Maximum number of characters of a value or an error that is quoted in an example.
 const VALUE_MAX: usize = 60;
 
-/// Finds the first read of a value that no client had written, or whose write had failed, and
-/// reports it as a failure of the check named `check`.
-pub(super) fn find(part: &Part, events: &[Event], check: &str) -> Option<Failure> {
+/// Finds the first read of a value that no client had written, or whose write had failed.
+pub(super) fn find(part: &Part, events: &[Event]) -> Option<Anomaly> {
     part.expectations().iter().find(|expected| MODELS.contains(&expected.model))?;
     let operations = pair_events(events);
     let mut first_writes: BTreeMap<&Option<Value>, BTreeMap<&Value, u64>> = BTreeMap::new();
@@ -35,17 +35,6 @@ pub(super) fn find(part: &Part, events: &[Event], check: &str) -> Option<Failure
         .filter(|read| read.invocation.f == "read" && read.outcome() == EventKind::Ok);
     let read = reads.find(|read| read.completion.is_some_and(|result| !is_written(result)))?;
     let value = words::shorten(&read.completion?.value.to_string(), VALUE_MAX);
-    let signature = Signature {
-        workload: Some(part.workload.name.to_owned()),
-        anomaly: Some(UNWRITTEN_VALUE.to_owned()),
-        ..Signature::of_check(check)
-    };
-    let mut check = Failure::new(
-        signature.clone(),
-        None,
-        format!("a read returned {value}, which nobody had written"),
-    )
-    .check;
     let explanation =
         format!("Before A ended, every write of {value} to its key had failed or not begun.");
     let mut anomaly = one_operation(UNWRITTEN_VALUE, read, format!("read -> {value}"), explanation);
@@ -64,10 +53,8 @@ pub(super) fn find(part: &Part, events: &[Event], check: &str) -> Option<Failure
         "B".clone_into(&mut other.operations[0].label);
         anomaly.operations.append(&mut other.operations);
         anomaly.explanation.append(&mut other.explanation);
-        check.summary = format!("a read returned {value}, although its write had failed");
     }
-    check.anomalies.push(anomaly);
-    Some(Failure::shown_by(signature, check))
+    Some(anomaly)
 }
 
 /// The reads that returned a value which only indeterminate (`info`) writes had written.

@@ -18,35 +18,35 @@ mod accounts;
 mod messages;
 mod missed;
 #[cfg(test)]
-pub(super) mod tests;
+pub(crate) mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use check::promise::Part;
 use report::operations::{TimedOperation, pair_events};
 use workloads::history::{Event, EventKind, Value};
 use workloads::workload::{Interface, Workload};
 
 use self::missed::ReadIndex;
+use crate::promise::Part;
 
 /// The properties under which a read shows every write that was acknowledged before the read began.
 const CURRENT_READS: [&str; 4] =
     ["linearizable", "strict-serializable", "counter-bounds", "revisions"];
 
 /// Whether the properties of a workload forbid stale reads.
-pub(crate) fn forbids_stale_reads(part: &Part) -> bool {
+pub fn forbids_stale_reads(part: &Part) -> bool {
     part.expectations().iter().any(|it| CURRENT_READS.contains(&it.property))
 }
 
 /// The property, if any, under which the writes of a workload take effect in their real-time order.
-pub(crate) fn real_time_property(part: &Part) -> Option<&'static str> {
+pub fn real_time_property(part: &Part) -> Option<&'static str> {
     let mut properties = part.expectations().into_iter().map(|it| it.property);
     properties.find(|it| CURRENT_READS.contains(it) || *it == "bounded-staleness")
 }
 
 /// How the writes to an object determine the result of a read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ObjectKind {
+pub enum ObjectKind {
     /// A read returns the value of the last write.
     Register,
     /// A read returns a list with the values of all writes.
@@ -61,7 +61,7 @@ pub(crate) enum ObjectKind {
 
 impl ObjectKind {
     /// `None` if clients cannot read back what they wrote, as with locks, and for a custom workload.
-    pub(super) fn of(workload: &Workload) -> Option<ObjectKind> {
+    pub fn of(workload: &Workload) -> Option<ObjectKind> {
         ObjectKind::of_interface(workload.interface).filter(|_| workload.is_built_in())
     }
 
@@ -111,7 +111,8 @@ pub(crate) type ObjectName = (Option<Value>, Option<Value>);
 type Objects<'a> = BTreeMap<ObjectName, ObjectHistory<'a>>;
 
 /// The reads and writes of one workload, by object.
-pub(crate) struct Visibility<'a> {
+pub struct Visibility<'a> {
+    /// The kind of all its objects.
     pub kind: ObjectKind,
     /// Whether a write takes effect after all writes that were acknowledged before it began.
     is_in_real_time: bool,
@@ -126,10 +127,31 @@ pub(crate) struct BehindRead<'a> {
     /// before `read`, which `read` may well include.
     pub write: TimedOperation<'a>,
     pub lack: Lack,
-    /// Whether a read that was sent later shows a missed write.
+    /// Whether a read that was sent later shows a missed write, or a value that was built on one.
     pub(crate) arrives_later: bool,
     /// The time at which the node of `read` had first returned a missed write itself, if it had.
     pub(crate) shown_by_node_at: Option<u64>,
+    /// For a register: the start of the last operation through another node that saw a missed write
+    /// before `read` ended. The node that acknowledged the write counts only while `read` was open.
+    pub(crate) seen_elsewhere_at: Option<u64>,
+    /// For a register: whether the next value came from a write that was open before `read` ended and never
+    /// got an answer, while no other write was acknowledged.
+    pub(crate) is_replaced_unanswered: bool,
+}
+
+impl<'a> BehindRead<'a> {
+    /// A read of which nothing is known but what it lacks.
+    fn new(read: TimedOperation<'a>, write: TimedOperation<'a>, lack: Lack) -> BehindRead<'a> {
+        BehindRead {
+            read,
+            write,
+            lack,
+            arrives_later: false,
+            shown_by_node_at: None,
+            seen_elsewhere_at: None,
+            is_replaced_unanswered: false,
+        }
+    }
 }
 
 /// What a read is known to lack. A sum does not tell which of its writes are missing.
@@ -145,25 +167,25 @@ pub(crate) enum Lack {
 }
 
 /// What the final reads show of one object that has acknowledged writes.
-pub(crate) struct FinalState<'a> {
-    pub name: ObjectName,
+pub struct FinalState<'a> {
+    pub(crate) name: ObjectName,
     /// The read to repeat for more evidence.
     pub request: Option<&'a Event>,
     /// The number of acknowledged writes.
-    pub writes: usize,
+    pub(crate) writes: usize,
     /// The last read through each node.
     pub reads: Vec<TimedOperation<'a>>,
     /// Those of the reads that lack an acknowledged write.
-    pub behind: Vec<BehindRead<'a>>,
+    pub(crate) behind: Vec<BehindRead<'a>>,
     /// Whether all the reads lack one and the same write.
-    pub is_lost: bool,
+    pub(crate) is_lost: bool,
     /// The nodes whose answer may still change: they lack a write that took effect, or they disagree.
-    pub(crate) unsettled: BTreeSet<Option<&'a str>>,
+    pub unsettled: BTreeSet<Option<&'a str>>,
 }
 
 impl<'a> Visibility<'a> {
     /// `None` for a workload without an [`ObjectKind`].
-    pub(super) fn of(part: &Part, events: &'a [Event]) -> Option<Visibility<'a>> {
+    pub fn of(part: &Part, events: &'a [Event]) -> Option<Visibility<'a>> {
         let interface = part.workload.interface;
         ObjectKind::of(part.workload)?;
         // Revisions order the writes that watches see.
@@ -207,7 +229,7 @@ impl<'a> Visibility<'a> {
     }
 
     /// The state of each written object, by the reads from the time `since` on.
-    pub(crate) fn final_states(&self, since: u64) -> Vec<FinalState<'a>> {
+    pub fn final_states(&self, since: u64) -> Vec<FinalState<'a>> {
         let state = |(name, object): (&ObjectName, &ObjectHistory<'a>)| {
             let last_write = object.writes.iter().filter_map(Access::acknowledged).max()?;
             let reads = object.reads.iter();
@@ -250,8 +272,7 @@ impl<'a> Visibility<'a> {
         let behind = reads.iter().zip(&lacking).filter_map(|(read, lacks)| {
             let rival = rival.filter(|it| it.value != read.value && source(read).is_some());
             let write = lost.or(lacks.values().next().copied()).or(rival)?;
-            let (lack, read, write) = (index.lack(read, write), read.operation, write.operation);
-            Some(BehindRead { read, write, lack, arrives_later: false, shown_by_node_at: None })
+            Some(BehindRead::new(read.operation, write.operation, index.lack(read, write)))
         });
         FinalState {
             name: name.clone(),
@@ -265,7 +286,7 @@ impl<'a> Visibility<'a> {
     }
 
     /// The reads that have missed a write of `state` since the nodes that lack it last showed it.
-    pub(crate) fn last_misses(&self, state: &FinalState<'a>) -> Vec<TimedOperation<'a>> {
+    pub(crate) fn last_misses(&self, state: &FinalState<'a>) -> Vec<BehindRead<'a>> {
         let Some(object) = self.objects.get(&state.name) else { return Vec::new() };
         let index = ReadIndex::new(self.kind, object);
         // A sum does not tell which write it lacks.
@@ -276,7 +297,10 @@ impl<'a> Visibility<'a> {
         let reads = object.reads.iter().rev().filter(|read| {
             state.is_lost || state.behind.iter().any(|it| it.read.node() == read.operation.node())
         });
-        let misses = reads.take_while(|read| index.missed(read).iter().any(is_lacking));
-        misses.map(|read| read.operation).collect()
+        let as_miss = |read: &Access<'a>| {
+            let write = index.missed(read).into_iter().find(is_lacking)?;
+            Some(BehindRead::new(read.operation, write.operation, index.lack(read, write)))
+        };
+        reads.map_while(as_miss).collect()
     }
 }

@@ -16,6 +16,8 @@ pub(super) struct ReadIndex<'o, 'a> {
     shown: BTreeMap<&'o Value, (u64, BTreeMap<Option<&'a str>, &'a Event>)>,
     /// Each write, with the index of the first event that proves its effect.
     writes: Vec<(&'o Access<'a>, u64)>,
+    /// The number of writes of each value. The initial state counts as a write of null.
+    counts: BTreeMap<&'o Value, usize>,
 }
 
 impl<'o, 'a> ReadIndex<'o, 'a> {
@@ -42,7 +44,7 @@ impl<'o, 'a> ReadIndex<'o, 'a> {
             (write, reads.chain(write.acknowledged()).min().unwrap_or(u64::MAX))
         };
         let writes = object.writes.iter().map(with_proof).collect();
-        ReadIndex { kind, object, shown, writes }
+        ReadIndex { kind, object, shown, writes, counts }
     }
 
     /// The writes that had taken effect before `read` was sent, and that `read` does not reflect if writes
@@ -141,7 +143,9 @@ impl<'o, 'a> ReadIndex<'o, 'a> {
             ObjectKind::Counter | ObjectKind::Accounts => {
                 self.missed(self.object.reads.last()?).is_empty()
             }
-            ObjectKind::Register => self.is_read_later(&missed, read),
+            ObjectKind::Register => {
+                self.is_read_later(&missed, read) || self.is_built_on(&missed, read)
+            }
             _ => newer.iter().any(|(last, _)| *last > read.sent()),
         };
         // A compare-and-set may take another path than a read. A counter's `write` is only its latest increment.
@@ -150,7 +154,63 @@ impl<'o, 'a> ReadIndex<'o, 'a> {
             .filter(|it| is_counter || it.index > write.sent())
             .map(|it| it.time)
             .min();
-        let (lack, read, write) = (self.lack(read, write), read.operation, write.operation);
-        Some(BehindRead { read, write, lack, arrives_later, shown_by_node_at })
+        let is_open = self.kind == ObjectKind::Register && !arrives_later;
+        Some(BehindRead {
+            arrives_later,
+            shown_by_node_at,
+            seen_elsewhere_at: if is_open { self.seen_elsewhere_at(&missed, read) } else { None },
+            is_replaced_unanswered: is_open && self.is_replaced_unanswered(read),
+            ..BehindRead::new(read.operation, write.operation, self.lack(read, write))
+        })
+    }
+
+    /// Whether a read after `read` returned a value that a chain of compare-and-sets has made of a `missed`
+    /// write. Each value of the chain must have a single write.
+    fn is_built_on(&self, missed: &[&Access<'a>], read: &Access<'a>) -> bool {
+        let is_unique = |value: &Value| self.counts.get(value) == Some(&1);
+        let mut reached = BTreeSet::from_iter(missed.iter().map(|it| &it.value));
+        for write in self.object.writes.iter().filter(|it| it.operation.invocation.f == "cas") {
+            let expected = &write.operation.invocation.value[0];
+            if reached.contains(expected) && is_unique(expected) && is_unique(&write.value) {
+                if self.shown.get(&write.value).is_some_and(|(last, _)| *last > read.sent()) {
+                    return true;
+                }
+                reached.insert(&write.value);
+            }
+        }
+        false
+    }
+
+    /// See [`BehindRead::seen_elsewhere_at`].
+    fn seen_elsewhere_at(&self, missed: &[&Access<'a>], read: &Access<'a>) -> Option<u64> {
+        let saw_missed = |other: &&Access<'a>| {
+            let is_concurrent = other.acknowledged() > Some(read.sent());
+            missed.iter().any(|write| {
+                write.value == other.value
+                    && Some(write.sent()) < other.acknowledged()
+                    && (is_concurrent || write.operation.node() != other.operation.node())
+            })
+        };
+        let others = self.object.reads.iter().filter(|other| {
+            other.operation.node() != read.operation.node()
+                && Some(other.sent()) < read.acknowledged()
+        });
+        others.rev().find(saw_missed).map(|other| other.operation.invocation.time)
+    }
+
+    /// See [`BehindRead::is_replaced_unanswered`].
+    fn is_replaced_unanswered(&self, read: &Access<'a>) -> bool {
+        let open = self.writes.iter().filter(|(_, proof)| *proof >= read.sent()).map(|it| it.0);
+        let (answered, unanswered): (Vec<_>, Vec<_>) =
+            open.partition(|it| it.acknowledged().is_some());
+        let is_replacement = |next: &&Access<'a>| {
+            next.sent() > read.sent()
+                && next.value != read.value
+                && unanswered
+                    .iter()
+                    .any(|it| it.value == next.value && Some(it.sent()) < read.acknowledged())
+        };
+        let next = self.object.reads.iter().find(is_replacement);
+        next.is_some_and(|next| answered.iter().all(|it| it.acknowledged() > Some(next.sent())))
     }
 }

@@ -1,19 +1,19 @@
-use check::promise::{Part, Promise};
+use record::ReadMode;
 use report::combined::Clients;
-use systems::ReadMode;
 use workloads::registry::{self, WORKLOADS};
 use workloads::workload::Interface;
 
 use super::*;
-use crate::run::visibility::tests::history;
+use crate::promise::{Part, Promise};
+use crate::visibility::tests::history;
 
-pub(in crate::run) fn part(workload: &str, read_mode: ReadMode) -> Part {
+pub(crate) fn part(workload: &str, read_mode: ReadMode) -> Part {
     let workload = registry::workload(workload).unwrap();
     Part { workload, promise: Promise { read_mode, property: None }, clients: Clients::all(9) }
 }
 
 /// The facts of a run that had recovered when this many operations of [`history`] had ended.
-pub(in crate::run) fn recovered_after(operations: usize) -> RunFacts {
+pub(crate) fn recovered_after(operations: usize) -> RunFacts {
     let final_heal = Some(operations as u64 * 1_000_000_000);
     RunFacts { final_heal, recovery: Some(0), recovery_limit: u64::MAX, ..RunFacts::default() }
 }
@@ -77,6 +77,7 @@ fn in_every_workload_that_writes_a_write_is_on_all_nodes_on_some_or_on_none() {
     assert_eq!(Vec::from_iter(without.iter().map(|it| it.name)), ["lock", "lease", "unique-ids"]);
     for workload in with {
         let [write, full, empty] = operations(workload);
+        let lost = if workload.name == "counter" { COUNTER_TOO_LOW } else { LOST_WRITE };
         let is_consumed = [Interface::Queue, Interface::Log].contains(&workload.interface);
         for (reads, expected) in [
             (format!("; n1 {full}; n2 {full}"), "Valid"),
@@ -85,7 +86,7 @@ fn in_every_workload_that_writes_a_write_is_on_all_nodes_on_some_or_on_none() {
                 format!("; n1 {full}; n2 {empty}"),
                 if is_consumed { "Valid" } else { REPLICA_BEHIND },
             ),
-            (format!("; n1 {empty}; n2 {empty}"), LOST_WRITE),
+            (format!("; n1 {empty}; n2 {empty}"), lost),
             (format!("; n1 {empty}"), "Unknown"),
             (String::new(), "Unknown"),
         ] {
@@ -176,5 +177,5 @@ fn the_lost_part_of_a_transaction_is_named() {
     let visibility = Visibility::of(&part("append", ReadMode::Linearizable), &events).unwrap();
     let check = Durability::of(&visibility, &events, &[], &recovered_after(1)).check();
     let steps = &check.anomalies[0].explanation;
-    assert!(steps.iter().all(|it| it.ends_with(" A's element 2.")), "{steps:?}");
+    assert!(steps[..2].iter().all(|it| it.ends_with(" A's element 2.")), "{steps:?}");
 }

@@ -5,56 +5,35 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use check::budget::CheckBudget;
-use check::promise::{self, Part, Promise};
-use nemesis::FaultClass;
-use record::{FaultOutcome, FaultRecord};
-use report::effects::RunEffects;
+use record::FaultRecord;
 use report::operations::{TimedOperation, pair_events};
-use report::recorded_run::RecordedRun;
-use workloads::checker::{Check, Verdict};
+use workloads::checker::{Counterexample, Verdict};
 use workloads::history::{Event, EventKind, Process};
 
-use super::{LINEARIZABLE, MEMORY_MAX, TIME_MAX};
-use crate::failure::is_history_check;
-use crate::run::judging::durability::WAITED_MIN;
+use super::restarts::{is_empty, last_restart};
+use super::{History, earliest};
+use crate::checker::LINEARIZABLE;
+use crate::durability::WAITED_MIN;
+use crate::promise::{self, Promise};
 
 /// The verdict of a linearizability check that allows reads to be stale.
 pub(super) enum StaleReadVerdict {
     Valid,
-    /// The history is invalid even with stale reads. The [`Check`] has a counterexample to show
-    /// that.
-    Invalid(Box<Check>),
+    /// The history is invalid even with stale reads, as this earliest counterexample shows.
+    Invalid(Counterexample),
     /// No verdict: for example, the workload has no linearizable model, or the checker ran out of
     /// time or memory.
     Unknown,
 }
 
-/// Checks the `events` of one workload for linearizability, allowing all reads but the final ones
+/// Checks a history for linearizability, allowing all reads but the final ones
 /// to be stale. A read may go back only to the last of `restarts` that hit its node: an older value
 /// cannot come from a cache, and may be what a lost write left behind.
-pub(super) fn check(
-    part: &Part,
-    events: &[Event],
-    run: &RecordedRun,
-    restarts: &[FaultRecord],
-) -> StaleReadVerdict {
-    let is_expected = part.expectations().iter().any(|expected| expected.property == LINEARIZABLE);
-    let promise = if is_expected {
-        part.promise
-    } else {
-        Promise { property: Some(LINEARIZABLE), ..part.promise }
-    };
-    let budget = CheckBudget::start(TIME_MAX, MEMORY_MAX);
-    let check_linearizable = |events: &[Event]| {
-        promise::checks(part.workload, promise, events, &budget)
-            .into_iter()
-            .find(|check| check.name == LINEARIZABLE)
-    };
+pub(super) fn check(history: History<'_>, restarts: &[FaultRecord]) -> StaleReadVerdict {
+    let History { part, events, effects, facts, .. } = history;
+    let promise = Promise { property: Some(LINEARIZABLE), ..part.promise };
     let recovered =
-        run.facts.final_heal.zip(run.facts.recovery).map_or(u64::MAX, |(heal, time)| heal + time);
-    let effects = RunEffects::of_run(&run.info);
-    let effects = effects.of(part.workload.name);
+        facts.final_heal.zip(facts.recovery).map_or(u64::MAX, |(heal, time)| heal + time);
     let mut reads = pair_events(events);
     reads.retain(|read| {
         read.outcome() == EventKind::Ok
@@ -68,36 +47,25 @@ pub(super) fn check(
     let mut weakened = with_early_reads(events, &reads, restarts);
     let recorded_indexes = Vec::from_iter(weakened.iter().map(|event| event.index));
     (0..).zip(&mut weakened).for_each(|(index, event)| event.index = index);
-    let Some(check) = check_linearizable(&weakened) else { return StaleReadVerdict::Unknown };
+    let checks = promise::checks(part.workload, promise, &weakened, &history.step_budget());
+    let Some(check) = checks.iter().find(|it| it.name == LINEARIZABLE) else {
+        return StaleReadVerdict::Unknown;
+    };
     match check.verdict {
         // A check may also fail on a history that is linearizable, as for a duplicate in a read of
         // a set.
-        Verdict::Valid
-            if verdicts_without(part, events, &reads, &budget).all(|it| it != Verdict::Invalid) =>
-        {
+        Verdict::Valid if verdicts_without(history, &reads).all(|it| it != Verdict::Invalid) => {
             return StaleReadVerdict::Valid;
         }
         Verdict::Valid | Verdict::Unknown => return StaleReadVerdict::Unknown,
         Verdict::Invalid => {}
     }
-    // The counterexample must have the recorded times, so it is made again from the recorded
-    // events.
-    let shown = check.counterexamples.iter().take(1).flat_map(|example| &example.operations);
-    let shown = BTreeSet::from_iter(
-        shown.map(|operation| recorded_indexes[operation.invoke_index as usize]),
-    );
+    // The counterexample must have the recorded times, so it is made again from the recorded events.
+    let shown = earliest::violation(history, &weakened).into_iter().flat_map(|it| it.operations);
+    let shown = BTreeSet::from_iter(shown.map(|it| recorded_indexes[it.invoke_index as usize]));
     reads.retain(|read| !shown.contains(&read.invocation.index));
-    match check_linearizable(&without(events, &reads))
-        .filter(|again| again.verdict == Verdict::Invalid)
-    {
-        Some(again) => {
-            let summary =
-                "no order explains the history, even if all reads but the final ones may be stale"
-                    .to_owned();
-            StaleReadVerdict::Invalid(Box::new(Check { summary, ..again }))
-        }
-        None => StaleReadVerdict::Unknown,
-    }
+    earliest::violation(history, &without(events, &reads))
+        .map_or(StaleReadVerdict::Unknown, StaleReadVerdict::Invalid)
 }
 
 /// The indexes of the reads that must be current: the last read of each key through each node, from the
@@ -115,15 +83,13 @@ fn last_round(reads: &[TimedOperation<'_>], recovered: u64) -> BTreeSet<u64> {
     by_key.into_values().flat_map(of_key).collect()
 }
 
-/// Checks the history of a workload with `reads` removed, and returns the verdict of each check.
+/// Checks the history with `reads` removed, and returns the verdict for each expected property.
 pub(super) fn verdicts_without(
-    part: &Part,
-    events: &[Event],
+    history: History<'_>,
     reads: &[TimedOperation<'_>],
-    budget: &CheckBudget,
-) -> impl Iterator<Item = Verdict> {
-    let checks = promise::checks(part.workload, part.promise, &without(events, reads), budget);
-    checks.into_iter().filter(|check| is_history_check(&check.name)).map(|check| check.verdict)
+) -> impl Iterator<Item = Verdict> + use<> {
+    let checks = history.checks(&without(history.events, reads));
+    checks.into_iter().take(history.part.expectations().len()).map(|check| check.verdict)
 }
 
 fn indexes(operation: &TimedOperation<'_>) -> impl Iterator<Item = u64> + use<> {
@@ -160,39 +126,10 @@ fn with_early_reads(
             event.process = Process::Client(u64::from(u32::MAX) + read.invocation.index);
             if event.kind == EventKind::Invoke {
                 let filled = filled.get(&(read.node(), &read.invocation.key)).copied().flatten();
-                event.time =
-                    event.time.min(last_restart(read, faults, filled.filter(|_| is_empty(read))));
+                event.time = event.time.min(last_restart(read, faults, filled));
             }
         }
     }
     weakened.sort_by_key(|event| event.time);
     weakened
-}
-
-pub(super) fn is_empty(read: &TimedOperation<'_>) -> bool {
-    read.completion.is_some_and(|result| result.value.is_null())
-}
-
-/// The start time of the last fault that restarted the node of `read` before the read returned; 0
-/// if there is none.
-///
-/// `filled` is given if the read found a key empty, and is the time at which its node had first
-/// returned a value for that key. A later restart of any node counts then, because neither a cache
-/// nor a lagging replica empties a key.
-pub(super) fn last_restart(
-    read: &TimedOperation<'_>,
-    faults: &[FaultRecord],
-    filled: Option<u64>,
-) -> u64 {
-    let crashes = faults.iter().filter(|fault| {
-        fault.outcome != FaultOutcome::Skipped
-            && fault.healed_time.is_some_and(|time| Some(time) <= read.end())
-            && matches!(
-                FaultClass::of(&fault.kind),
-                Some(FaultClass::Restart | FaultClass::Shutdown | FaultClass::PowerLoss)
-            )
-            && (fault.targets.iter().any(|node| Some(node.to_string().as_str()) == read.node())
-                || filled.is_some() && filled <= fault.installed_time)
-    });
-    crashes.filter_map(|fault| fault.installed_time).max().unwrap_or(0)
 }
