@@ -98,7 +98,7 @@ fn a_page_says_why_and_shows_it() {
     assert_eq!(dir.run(&arguments).code, 1);
     let page = std::fs::read_to_string(dir.path("page.html")).expect("it was written");
     let at = |text: &str| page.find(text).unwrap_or_else(|| panic!("{text} is missing"));
-    assert!(at("Invalid: stale.jsonl") < at("and still read 1, which came before 2"));
+    assert!(at("Invalid: stale.jsonl") < at("What broke: possible-loss"));
     assert!(at("and still read 1, which came before 2") < at("<svg class=\"chart lanes wide\""));
     let two = ["check", "stale.jsonl", "fine.edn", "--model", "register", "--html", "page.html"];
     assert!(dir.run(&two).stderr.contains("hint: check one file at a time"));

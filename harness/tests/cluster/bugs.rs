@@ -67,14 +67,14 @@ fn local_reads_are_found_and_explained() {
     let options = ["--bug", "local-reads", "--faults", "partition", "--nodes", "3", "--seed", "1"];
     let time = ["--time-limit", "13s", "--interval", "5s"];
     let ended = dir.expect_run(1, &[&options[..], &time[..]].concat());
-    for text in ["Counterexample of `linearizable`", "verdict     Invalid", "  1. "] {
+    for text in ["stale-read in `linearizable`", "verdict     Invalid", "  1. "] {
         assert!(ended.stdout.contains(text), "{text:?} in {}", ended.stdout);
     }
     let run = dir.only_run();
     let results = run.json("results.json");
     assert_eq!(results["verdict"], "invalid");
-    let counterexample = &results["checks"][0]["counterexamples"][0];
-    let explanation = counterexample["explanation"].as_array().expect("a list of steps");
+    let anomaly = &results["checks"][0]["anomalies"][0];
+    let explanation = anomaly["explanation"].as_array().expect("a list of steps");
     assert!(!explanation.is_empty());
     let report = run.text("report.html");
     let first = explanation[0].as_str().expect("a step is text");

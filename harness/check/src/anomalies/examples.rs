@@ -4,7 +4,7 @@ use report::operations::TimedOperation;
 use workloads::checker::isolation::level_allows;
 use workloads::checker::kinds::{IMPOSSIBLE_RESULT, VANISHED_WRITE};
 use workloads::checker::{Anomaly, Check, Counterexample, CounterexampleOperation, label};
-use workloads::history::EventKind;
+use workloads::history::{EventKind, Value};
 
 use crate::visibility::{BehindRead, Lack};
 
@@ -35,9 +35,10 @@ pub(super) fn of_checker(check: &Check) -> Vec<Anomaly> {
     all
 }
 
-/// Equal for two examples of one kind with the same operations.
-pub(super) fn identity(anomaly: &Anomaly) -> (String, Vec<u64>) {
-    (anomaly.kind.clone(), anomaly.operations.iter().map(|it| it.invoke_index).collect())
+/// Equal for two examples of one kind that begin with the same operation, such as the same lost write.
+pub(super) fn identity(anomaly: &Anomaly) -> (String, Option<Value>, Option<u64>) {
+    let first = anomaly.operations.first().map(|it| it.invoke_index);
+    (anomaly.kind.clone(), anomaly.key.clone(), first)
 }
 
 /// Operations that no order explains, as an anomaly of this `kind`.
@@ -47,20 +48,22 @@ pub(super) fn of_counterexample(kind: &str, example: &Counterexample) -> Anomaly
         key: example.key.clone(),
         operations: example.operations.clone(),
         edges: Vec::new(),
-        wrong: Vec::from_iter(last_to_end(example)),
+        wrong: Vec::from_iter(last_to_end(&example.operations)),
         explanation: example.explanation.clone(),
     }
 }
 
 /// The position of the operation that completes the violation. Without its result, the others have an order.
-fn last_to_end(example: &Counterexample) -> Option<usize> {
-    let ends = example.operations.iter().map(|it| (it.complete_time, it.invoke_index)).zip(0..);
+pub(super) fn last_to_end(operations: &[CounterexampleOperation]) -> Option<usize> {
+    let ends = operations.iter().map(|it| (it.complete_time, it.invoke_index)).zip(0..);
     ends.max().map(|(_, position)| position)
 }
 
 /// `anomaly` with one more wrong operation: the one that completes an `earlier` violation.
 pub(super) fn with_earlier_sign(mut anomaly: Anomaly, earlier: &Counterexample) -> Anomaly {
-    let Some(sign) = last_to_end(earlier).map(|it| &earlier.operations[it]) else { return anomaly };
+    let Some(sign) = last_to_end(&earlier.operations).map(|it| &earlier.operations[it]) else {
+        return anomaly;
+    };
     let known = anomaly.operations.iter().position(|it| it.invoke_index == sign.invoke_index);
     let position = known.unwrap_or(anomaly.operations.len());
     if known.is_none() {

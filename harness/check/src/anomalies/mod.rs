@@ -325,7 +325,11 @@ fn earliest_of(check: &Check, history: History<'_>, kind: &str) -> Option<Anomal
         return Some(examples::of_counterexample(kind, &example));
     }
     let earliest = examples::of_checker(check).into_iter().min_by_key(Anomaly::moment)?;
-    Some(Anomaly { kind: kind.to_owned(), ..earliest })
+    let wrong = match earliest.wrong.is_empty() {
+        true => Vec::from_iter(examples::last_to_end(&earliest.operations)),
+        false => earliest.wrong.clone(),
+    };
+    Some(Anomaly { kind: kind.to_owned(), wrong, ..earliest })
 }
 
 fn of_checker(check: &Check) -> Vec<Found> {
