@@ -69,7 +69,6 @@ const INNER: [Inner; 5] = [
             &["fail_fast"],
             &["logs"],
             &["read_only"],
-            &["visibility"],
             &["spec"],
             &["command_line"],
         ],

@@ -75,19 +75,14 @@ fn an_invalid_history_is_explained_and_drawn() {
         &["check", "stale.jsonl", "--model", "register"],
         1,
         expect![[r#"
-        stale.jsonl: Invalid  linearizable: 1 of 1 key cannot be explained by any order; still, each such key is sequentially consistent
-          3 operations on key x that no order explains:
-          1. A wrote 1 and was acknowledged at event 1.
-          2. B wrote 2 and was acknowledged at event 3; it began after A was done, so 1 came before 2.
-          3. C began at event 4, after B was done, and still read 1, which came before 2.
-          4. Nothing wrote 1 again in between, and nobody ever saw 2: the acknowledged write by B was lost, or C's read was stale.
+            stale.jsonl: Invalid  linearizable: stale read or lost write; 1 of 1 key cannot be explained by any order; still, each such key is sequentially consistent
+              possible-loss on key x:
+              1. A was acknowledged before B began, but the result of B does not show A or a later write.
+              2. No read that began later shows the missing data, so it was lost, or overwritten before it arrived.
 
-            A  write 1    p0 ├───────┤                                         (1) then 1
-            B  write 2    p0                 ├───────┤                         (2) then 2
-            C  read -> 1  p1                                 ├───────┤         ✗ cannot come next
-            valid order so far: A (then 1), B (then 2)
-            ✗ C cannot come next: it read 1, but the register holds 2
-    "#]],
+                A  write 2    p0 ├───────┤
+                B  read -> 1  p1                 ├───────┤         ✗ contradicts the others
+        "#]],
     );
 }
 
@@ -99,7 +94,7 @@ fn a_page_says_why_and_shows_it() {
     let page = std::fs::read_to_string(dir.path("page.html")).expect("it was written");
     let at = |text: &str| page.find(text).unwrap_or_else(|| panic!("{text} is missing"));
     assert!(at("Invalid: stale.jsonl") < at("What broke: possible-loss"));
-    assert!(at("and still read 1, which came before 2") < at("<svg class=\"chart lanes wide\""));
+    assert!(at("the result of B does not show A") < at("<svg class=\"chart lanes wide\""));
     let two = ["check", "stale.jsonl", "fine.edn", "--model", "register", "--html", "page.html"];
     assert!(dir.run(&two).stderr.contains("hint: check one file at a time"));
 }

@@ -97,7 +97,7 @@ fn stale_in_seconds() -> String {
 fn a_whole_second_among_fractions_hides_no_stale_read() {
     let folder = Folder::new();
     folder.write("stale.jsonl", stale_in_seconds());
-    let said = folder.check("stale.jsonl --model register", 1, "began at 2.000 s");
+    let said = folder.check("stale.jsonl --model register", 1, "at most 251 ms stale");
     assert!(!said.contains("times go back"), "{said}");
     assert_eq!(
         check::commands::convert(&folder.options("stale.jsonl -o again.jsonl"))
@@ -392,7 +392,7 @@ fn a_table_is_judged() {
     folder.write("table.csv", table(2));
     folder.check("table.csv --model register", 0, "columns are read: client as process, op as f");
     folder.write("table.csv", table(1));
-    folder.check("table.csv --model register --format csv", 1, "still read 1");
+    folder.check("table.csv --model register --format csv", 1, "read -> 1");
 }
 
 /// Records in the form of etcd's robustness tests.
@@ -448,7 +448,7 @@ mod etcd {
     #[test]
     fn keys_are_registers() {
         check(vec![put("1", 2), put("2", 3), found("2", 3)], 0, "Valid");
-        check(vec![put("1", 2), put("2", 3), found("1", 2)], 1, r#"still read "1""#);
+        check(vec![put("1", 2), put("2", 3), found("1", 2)], 1, "possible-loss on key k");
         check(vec![put("1", 2), list(None, 2)], 1, "Invalid");
         // FNV-1a of twenty times `a`.
         check(

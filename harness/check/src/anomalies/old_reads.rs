@@ -25,6 +25,8 @@ enum Reason {
     /// A cluster that has lost a write goes on from the older value. Here no write to the key got an answer
     /// until the older value was gone.
     NotServing,
+    /// The node has never shown the write, and has missed it in a stale read too.
+    Repeated,
 }
 
 impl Reason {
@@ -37,6 +39,9 @@ impl Reason {
             Reason::SeenElsewhere => {
                 "Another node had shown the missing data, and this node never had. No node was \
                  restarted in between."
+            }
+            Reason::Repeated => {
+                "This node had never shown the missing data, and missed it in a stale read too."
             }
             Reason::NotServing => {
                 "This node had never shown the missing data, and no node was restarted in between. No \
@@ -55,7 +60,7 @@ pub(super) fn examples(behind: &[BehindRead<'_>], faults: &[FaultRecord]) -> Vec
         |it: &BehindRead<'_>| it.shown_by_node_at.is_some_and(|time| time < restart(it));
     let late = behind.iter().filter(|it| it.arrives_later);
     let lagging = BTreeSet::from_iter(late.map(|it| (it.read.node(), is_across_restart(it))));
-    let reason = |it: &BehindRead<'_>| {
+    let own_reason = |it: &BehindRead<'_>| {
         let is_intact_since = |time| !may_have_lost_data(time, &it.read, faults);
         let only_lags = it.shown_by_node_at.is_none() && it.read.invocation.f != "cas";
         if it.arrives_later {
@@ -72,6 +77,14 @@ pub(super) fn examples(behind: &[BehindRead<'_>], faults: &[FaultRecord]) -> Vec
         } else {
             None
         }
+    };
+    let miss = |it: &BehindRead<'_>| (it.read.node().map(str::to_owned), it.write.invocation.index);
+    let stale = BTreeSet::from_iter(behind.iter().filter(|it| own_reason(it).is_some()).map(miss));
+    let reason = |it: &BehindRead<'_>| {
+        let is_repeated = it.shown_by_node_at.is_none()
+            && it.read.invocation.f != "cas"
+            && stale.contains(&miss(it));
+        own_reason(it).or(is_repeated.then_some(Reason::Repeated))
     };
     // Once a restart has set a node back, its other reads of a state before that restart are no second defect.
     let has_gone_back = behind.iter().any(went_back);

@@ -130,6 +130,9 @@ fn with_early_reads(
             }
         }
     }
-    weakened.sort_by_key(|event| event.time);
+    // In a history without times, every time is 0.
+    let is_early =
+        |event: &Event| event.kind == EventKind::Invoke && by_index.contains_key(&event.index);
+    weakened.sort_by_key(|event| (event.time, !is_early(event)));
     weakened
 }

@@ -116,6 +116,9 @@ fn an_overwritten_write_is_late_only_if_no_node_can_have_lost_it() {
         assert_eq!(found(&[fault("kill")], late), doubtful, "{late}");
         assert_eq!(found(&[fault("disk-error")], late), doubtful, "{late}");
     }
+    let repeated = "n3 write 3 ?; n2 read null 1; n2 read null 1";
+    let late_kill = FaultRecord { healed_time: Some(4 * SECOND), ..fault("kill") };
+    assert_eq!(found(&[late_kill], repeated), stale);
     assert_eq!(found(&[fault("kill")], "n3 cas [2,3] ?; n2 read null 1"), stale);
     for open in [
         // Only the node that took the write has shown it.

@@ -675,6 +675,9 @@ impl Scheduler {
         if let Some(flow) = state.flows.get_mut(usize::from(sent.is_write)) {
             flow.record_sent(sent);
         }
+        if let Some(watch) = &mut self.sources[state.source].missed_writes {
+            watch.record_invocation(&invocation);
+        }
         let process = state.slots.begin(position, sent);
         Decision::Invoke { worker: slot, process, invocation, scheduled }
     }

@@ -79,10 +79,9 @@ pub(in crate::run) fn scheduler(
             .contains(&interface);
         if has_registers
             && part.workload.is_built_in()
-            // With repeated values, a read that seems to be behind may have seen a write that is still open.
-            && part.expectations().iter().any(|it| it.property == "linearizable" && it.model != "cas-register")
+            && part.expectations().iter().any(|it| it.property == "linearizable")
         {
-            source.missed_writes = Some(MissedWrites::new(interface == Interface::KeyValue));
+            source.missed_writes = Some(MissedWrites::default());
         }
         sources.push(source);
     }
