@@ -1,6 +1,6 @@
 //! The subcommand `accept`.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::bail;
@@ -20,6 +20,7 @@ use platform::output;
 use report::checklist;
 use report::exit_code::Tally;
 use runner::failure::{CRASH, Evidence, FaultEffects, FaultsAndSettings, RunConditions, Signature};
+use runner::run::Run;
 use runner::run::detection::evidence;
 use runner::run::prepare::subject::Subject;
 use runner::run::records::machine_paths::MachinePaths;
@@ -145,7 +146,8 @@ pub fn run(args: &AcceptArgs) -> anyhow::Result<Tally> {
     let entry = file.add(entry, replaced.map(|old| old.issue.as_str()))?;
     let mut text = lines(&entry, needs.map(|needs| needs.to_string()));
     if args.finding.is_dir() {
-        let remaining = read()?.unaccepted_failures(&evidence::of_run(&args.finding)?);
+        let remaining =
+            read()?.unaccepted_failures(&evidence::of_finished(&Run::read(&args.finding)?)?);
         text.extend(remaining.iter().map(|failure| format!("still fails {failure}\n")));
     }
     output::result(&format!("{text}file        {path}; commit it\n"));
@@ -155,18 +157,21 @@ pub fn run(args: &AcceptArgs) -> anyhow::Result<Tally> {
 /// An entry that suppresses the failures of this finding already.
 fn covering<'a>(given: &KeptTest, accepted: &'a Accepted) -> Option<&'a Entry> {
     let finding = &given.finding;
-    let run = evidence::of_run(&given.origin).ok().or_else(|| {
-        let conditions = RunConditions {
-            system: finding.system.clone(),
-            had: finding.had.clone()?,
-            ..RunConditions::default()
-        };
-        Some(Evidence {
-            conditions,
-            failures: [&finding.failures[..], &finding.consequences].concat(),
-            ..Evidence::default()
-        })
-    })?;
+    let run = Run::read(&given.origin)
+        .ok()
+        .and_then(|run| evidence::of_finished(&run).ok())
+        .or_else(|| {
+            let conditions = RunConditions {
+                system: finding.system.clone(),
+                had: finding.had.clone()?,
+                ..RunConditions::default()
+            };
+            Some(Evidence {
+                conditions,
+                failures: [&finding.failures[..], &finding.consequences].concat(),
+                ..Evidence::default()
+            })
+        })?;
     accepted
         .entry_for(run.failures.first()?, &run)
         .filter(|_| accepted.unaccepted_failures(&run).is_empty())
@@ -202,8 +207,9 @@ impl AcceptRunner<'_> {
     /// known about it.
     fn examine(&self, given: KeptTest, accepted: &Accepted) -> anyhow::Result<Option<KeptTest>> {
         if given.origin.is_dir() {
-            let group = grouping::first_group(&given.origin, accepted)?;
-            return group.map(|group| self.isolate(&given.origin, &group, accepted)).transpose();
+            let run = Run::read(&given.origin)?;
+            let group = grouping::first_group(&run, accepted)?;
+            return group.map(|group| self.isolate(&run, &group, accepted)).transpose();
         }
         // Only the files of this release have `had`, and exact failures.
         let is_exact = given.finding.had.is_some() && given.entry.is_none();
@@ -228,7 +234,8 @@ impl AcceptRunner<'_> {
             return Ok(is_exact.then_some(given));
         };
         // Failures that the finding does not name belong to other defects.
-        let mut failures = runner::run::detection::read(&run);
+        let run = Run::read(&run)?;
+        let mut failures = run.failures().to_vec();
         let named = Oracle::new(
             [&given.finding.failures[..], &given.finding.consequences].concat(),
             FaultEffects::Required,
@@ -258,13 +265,13 @@ impl AcceptRunner<'_> {
         }
         let spec = test.spec(None)?.stop_at_crash(false);
         let request = Request::of_steps(&spec, &self.folder.join("whole"))?;
-        let run = Pool::new(self.runs, 1).one((), request)?.and_then(|run| run.folder);
+        let run = Pool::new(self.runs, 1).one((), request)?.and_then(|run| run.recorded);
         let finding = &mut test.finding;
-        for failure in run.iter().flat_map(|run| runner::run::detection::read(run)) {
+        for failure in run.iter().flat_map(Run::failures) {
             let is_own =
                 |cause: &Signature| finding.failures.iter().any(|it| it.matches_failure(cause));
             if failure.signature.check != CRASH && failure.caused_by.iter().any(is_own) {
-                finding.consequences.push(failure.signature);
+                finding.consequences.push(failure.signature.clone());
             }
         }
         Ok(())
@@ -273,11 +280,11 @@ impl AcceptRunner<'_> {
     /// Runs the experiments on a failed run, and returns the smallest run that has failed.
     fn isolate(
         &self,
-        run: &Path,
+        run: &Run,
         group: &FailureGroup,
         accepted: &Accepted,
     ) -> anyhow::Result<KeptTest> {
-        let evidence = evidence::of_run(run)?;
+        let evidence = evidence::of_finished(run)?;
         let is_new = accepted.entry_for(&group.lead.signature, &evidence).is_none();
         let others = if is_new { accepted } else { &Accepted::default() };
         let conditions = evidence.conditions;
@@ -287,8 +294,8 @@ impl AcceptRunner<'_> {
                 absent.describe()
             )));
         }
-        let spec = rerun::read_original_spec(run)?;
-        let subject = Subject::resolve(&spec.system, spec.adapter.as_deref(), run)?;
+        let spec = rerun::read_original_spec(run.folder())?;
+        let subject = Subject::resolve(&spec.system, spec.adapter.as_deref(), run.folder())?;
         let mut specimen =
             Isolation::new(run, &group.lead, &ExperimentSpace::new(&subject.adapter_file))?;
         output::note("repeating the run without each of its faults, and with other settings");
@@ -306,8 +313,8 @@ impl AcceptRunner<'_> {
                 made.remove();
             }
         }
-        let mut tested =
-            KeptTest::of_run(specimen.smallest_run().unwrap_or(run), &group.signatures())?;
+        let smaller = specimen.smallest_run().map(Run::read).transpose()?;
+        let mut tested = KeptTest::of_run(smaller.as_ref().unwrap_or(run), &group.signatures())?;
         if let Ok(Some(trigger)) = specimen.trigger() {
             tested.finding.needs = Some(trigger.needs);
             tested.finding.fixed_settings = trigger.untested;

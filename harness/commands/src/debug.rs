@@ -16,8 +16,8 @@ use clap::Args;
 use nix::sys::signal::Signal;
 use platform::{find_program, output};
 use report::exit_code::Tally;
-use report::recorded_run::{self, RecordedRun};
 use report::words;
+use runner::run::Run;
 use runner::run::records::own_files;
 use runner::run::simulation::kept_files;
 use runner::run::simulation::{self, repetition};
@@ -86,9 +86,9 @@ fn check_core_path(core: &Path, run: &Path) -> Result<(), BadUsage> {
 
 /// Must be called while the process has one thread.
 pub fn run(args: &DebugArgs) -> anyhow::Result<Tally> {
-    let info = recorded_run::info(&args.run)?;
-    runner::run::prepare::refusals::check_run(&args.run, &info)?;
-    let facts = RecordedRun::read(&args.run)?.facts;
+    let run = Run::read(&args.run)?;
+    runner::run::prepare::refusals::check_run(&args.run, &run.info)?;
+    let facts = &run.recorded()?.facts;
     // A simulation that was aborted has not recorded when its operations began.
     let began = facts.began_at;
     let halt = halt(args, began)?;
@@ -109,7 +109,7 @@ pub fn run(args: &DebugArgs) -> anyhow::Result<Tally> {
     let request = Request::new(again.halt(halt), &replay);
     let runs = ChildRuns::prepare()?;
     let mut pool = Pool::new(&runs, 1);
-    output::note(&format!("replaying {}", info.run));
+    output::note(&format!("replaying {}", run.info.run));
     pool.start((), request)?;
     let tally = match wait_for_halt(&mut pool, &replay)? {
         None => Ok(Tally::planned(1)),

@@ -4,8 +4,9 @@ use std::path::PathBuf;
 
 use platform::output;
 use report::exit_code::Tally;
-use runner::run::detection;
-use runner::run::records::{cut_off, own_files};
+use runner::run::recorded::complete_cut_off;
+use runner::run::records::own_files;
+use runner::run::story::shown;
 
 /// Options of `report`.
 #[derive(Debug, clap::Args)]
@@ -15,14 +16,14 @@ pub struct ReportArgs {
 }
 
 pub fn run(ReportArgs { run: folder }: &ReportArgs) -> anyhow::Result<Tally> {
-    let run = cut_off::read(folder)?;
-    let judged = runner::run::judge_recorded(folder, &run)?;
+    let run = complete_cut_off(folder)?;
+    let (judged, checked) = runner::run::judge_recorded(&run)?;
     own_files::record_run(folder);
-    if let Some(line) = run.truncated {
+    if let Some(line) = run.recorded()?.truncated {
         output::note(&format!("history.jsonl: line {line} is truncated and was left out"));
     }
     let path = folder.join("report.html").display().to_string();
-    let summary = detection::summary(folder, &judged, &path);
+    let summary = shown::summary(&checked, &judged, &path);
     output::result(&format!("{summary}\n"));
     Ok(judged.results.exit().into())
 }

@@ -10,7 +10,7 @@ use campaign::explain::trace::trace;
 use clap::Args;
 use platform::output;
 use report::exit_code::Tally;
-use report::recorded_run::RecordedRun;
+use runner::run::Run;
 use runner::run::simulation::repetition;
 use runner::usage::{BadUsage, parse_run_time};
 use tracer::events::PACKETS;
@@ -30,7 +30,8 @@ pub struct TraceArgs {
 
 /// Must be called while the process has one thread.
 pub fn run(args: &TraceArgs) -> anyhow::Result<Tally> {
-    let run = RecordedRun::read(&args.run)?;
+    let run = Run::read(&args.run)?;
+    let run = run.recorded()?;
     runner::run::prepare::refusals::check_run(&args.run, &run.info)?;
     if let Some(late) = args.at.iter().find(|at| at.as_nanos() > run.facts.end.into()) {
         let end = report::words::format_time(run.facts.end);

@@ -17,8 +17,7 @@ use crate::metrics::{Measurement, Metrics, Recording, Scope};
 use crate::numbers::{FaultRecovery, RecoveryOutcome};
 use crate::results::{FORMAT, Results, RunFacts, RunInfo};
 use crate::{
-    background, coverage, disk_losses, foreign_answer, measure, node_log, operations,
-    recovery_check, run_checks, words,
+    coverage, disk_losses, foreign_answer, measure, operations, recovery_check, run_checks, words,
 };
 
 /// Checks a run. `checks` are those of the workload, already run on the history; this function adds the checks of the
@@ -40,13 +39,17 @@ pub fn analyze(
 pub struct Judged<'a> {
     /// The verdicts.
     pub results: Results,
-    pub(crate) recording: Recording<'a>,
+    pub recording: Recording<'a>,
     pub(crate) measurement: Measurement<'a>,
     /// A sentence for the terminal about assertions that may have been lost.
     pub(crate) warning: Option<String>,
 }
 
 impl<'a> Judged<'a> {
+    pub fn metrics(&self) -> &Metrics {
+        &self.measurement.metrics
+    }
+
     /// Adds the metrics to results that were made earlier.
     pub(crate) fn from_earlier_results(
         folder: &Path,
@@ -134,7 +137,7 @@ pub fn analyze_with_metrics<'a>(
         fault_windows: windows,
         facts: facts.clone(),
     };
-    results.summary = summary(folder, recording, &results, &measurement.metrics);
+    results.summary = summary(recording, &results, &measurement.metrics);
     results
         .summary
         .extend(assertions.unevaluated_message().map(|sentence| format!(" {sentence}.")));
@@ -161,7 +164,6 @@ fn code(verdict: Verdict, recovery: RecoveryOutcome, facts: &RunFacts) -> i32 {
 
 /// Summarises the findings, the conditions and the system's behaviour in a few sentences.
 fn summary(
-    folder: Option<&Path>,
     Recording { run, facts, events, faults }: Recording<'_>,
     results: &Results,
     metrics: &Metrics,
@@ -176,19 +178,10 @@ fn summary(
         sentences.push(recovery.clone());
     }
     sentences.push(found(results));
-    if let Some((kind, explained)) = first_counterexample(results) {
+    if let Some(explained) = first_counterexample(results) {
         let effects = RunEffects::of_run(run);
         let effects = effects.of(&run.workload);
         sentences.extend(foreign_answer::in_counterexample(explained, events, effects));
-        sentences.extend(circumstances(kind, explained, results));
-        let installed =
-            folder.map(|folder| node_log::snapshots_installed(folder, facts)).unwrap_or_default();
-        sentences.extend(background::describe_background(
-            explained,
-            faults,
-            &facts.roles,
-            &installed,
-        ));
     }
     let model = disk_losses::needed_model(results, faults);
     sentences.extend(model.map(|model| format!("The finding {model}")));
@@ -236,46 +229,13 @@ fn found(results: &Results) -> String {
     }
 }
 
-/// Maximum number of faults that a sentence lists. More are only counted.
-const FAULTS_TOLD: usize = 2;
-
-/// The kind, if it has one, and the operations of the example that the report shows first.
-fn first_counterexample(results: &Results) -> Option<(Option<&str>, &[CounterexampleOperation])> {
+/// The operations of the example that the report shows first.
+fn first_counterexample(results: &Results) -> Option<&[CounterexampleOperation]> {
     let invalid = results.checks.iter().filter(|it| it.verdict == Verdict::Invalid);
     let examples = invalid
         .filter(|it| !it.is_named_elsewhere() && !it.example_operations().is_empty())
         .map(|it| (it.anomalies.first().map(|first| first.kind.as_str()), it.example_operations()));
-    examples.min_by_key(|(kind, _)| kinds::severity(kind.unwrap_or_default()))
-}
-
-/// Describes the faults that were active during a counterexample.
-fn circumstances(
-    kind: Option<&str>,
-    explained: &[CounterexampleOperation],
-    results: &Results,
-) -> Option<String> {
-    let (from, to) = CounterexampleOperation::span(explained)?;
-    let faults: Vec<&str> = results
-        .fault_windows
-        .iter()
-        .filter(|window| window.start <= to && window.end >= from)
-        .map(|window| window.description.as_str())
-        .collect();
-    let during = match faults.as_slice() {
-        [] => "with no fault active".to_owned(),
-        faults if faults.len() <= FAULTS_TOLD => {
-            format!("while this was active: {}", faults.join("; "))
-        }
-        faults => {
-            format!("while {} were active", words::format_count(faults.len() as u64, "fault"))
-        }
-    };
-    let example = kind.map_or("counterexample".to_owned(), |kind| format!("example of `{kind}`"));
-    Some(format!(
-        "The {example} took place from {} to {}, {during}",
-        words::format_time(from),
-        words::format_time(to)
-    ))
+    examples.min_by_key(|(kind, _)| kinds::severity(kind.unwrap_or_default())).map(|(_, operations)| operations)
 }
 
 fn setting(run: &RunInfo, facts: &RunFacts, results: &Results, metrics: &Metrics) -> String {

@@ -15,14 +15,15 @@ const BEFORE: u64 = 10_000_000_000;
 /// Maximum number of events in the sentence. The latest are kept.
 const EVENTS_MAX: usize = 3;
 
-/// One sentence about what happened to the nodes of a counterexample before it. `None` if nothing did.
-pub(crate) fn describe_background(
+/// One sentence about what happened to the nodes of a counterexample before the `moment` of its failure. `None` if nothing did.
+pub fn describe_background(
     operations: &[CounterexampleOperation],
+    moment: u64,
     faults: &[FaultRecord],
     roles: &[RoleSample],
     snapshots_installed: &[(u64, NodeId)],
 ) -> Option<String> {
-    let (from, to) = CounterexampleOperation::span(operations)?;
+    let (from, _) = CounterexampleOperation::span(operations)?;
     let nodes: BTreeSet<&str> = operations.iter().filter_map(|it| it.node.as_deref()).collect();
     let is_involved = |node: &NodeId| nodes.contains(node.to_string().as_str());
     let mut events = Vec::new();
@@ -41,7 +42,7 @@ pub(crate) fn describe_background(
             }
         }
     }
-    events.retain(|(time, _)| (from.saturating_sub(BEFORE)..=to).contains(time));
+    events.retain(|(time, _)| (from.saturating_sub(BEFORE)..=moment).contains(time));
     events.sort();
     let latest = &events[events.len().saturating_sub(EVENTS_MAX)..];
     let told: Vec<String> = latest
@@ -64,6 +65,7 @@ mod tests {
     #[test]
     fn earlier_faults_elections_and_snapshots_of_the_nodes_involved_are_named() {
         let operations = &fixtures::invalid_check().counterexamples[0].operations;
+        let (_, end) = CounterexampleOperation::span(operations).unwrap();
         let kill = |node, seconds: u64| FaultRecord {
             description: format!("kill n{node}"),
             targets: vec![NodeId(node)],
@@ -77,13 +79,14 @@ mod tests {
         let roles = [sample(0, "follower"), sample(3_500_000_000, "leader")];
         let installed = [(3_200_000_000, NodeId(1)), (3_300_000_000, NodeId(2))];
         assert_eq!(
-            describe_background(operations, &[kill(1, 3)], &roles, &installed).unwrap(),
+            describe_background(operations, end, &[kill(1, 3)], &roles, &installed).unwrap(),
             "Shortly before, on the nodes of these operations: `kill n1` ended at 3.000 s, n1 installed a snapshot at 3.200 s and n1 \
             became the leader at 3.500 s"
         );
         assert_eq!(
             describe_background(
                 operations,
+                end,
                 &[kill(2, 3), kill(1, 9)],
                 &roles[1..],
                 &installed[1..]

@@ -16,7 +16,7 @@
 
 pub mod analysis;
 pub mod assertions;
-mod background;
+pub mod background;
 pub mod checklist;
 pub mod combined;
 pub mod commands;

@@ -5,6 +5,7 @@
 
 mod selection;
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use jiff::Timestamp;
@@ -160,13 +161,35 @@ pub fn texts_until(folder: &Path, node: NodeId, time: u64) -> Vec<String> {
     lines.filter_map(|line| Some(parse(&line.text, "", 0, Some(0))?.text)).collect()
 }
 
-/// A function that gives the time at which the line at an offset of `node`'s log arrived, in ns since the run
-/// began. Lines from before the run get the time 0, and lines after the last arrival get no time.
-pub fn arrival_times(folder: &Path, node: NodeId) -> impl Fn(u64) -> Option<u64> + use<> {
-    let own = Vec::from_iter(arrivals(folder).into_iter().filter(|arrival| arrival.node == node));
-    move |offset| match own.partition_point(|arrival| arrival.length <= offset) {
-        0 if !own.is_empty() => Some(0),
-        position => own.get(position).map(|arrival| arrival.time),
+/// The times at which the logs of a run have grown. Runs of earlier releases have none.
+#[derive(Debug, Clone, Default)]
+pub struct Arrivals(BTreeMap<NodeId, Vec<Arrival>>);
+
+impl Arrivals {
+    pub fn read(folder: &Path) -> Arrivals {
+        arrivals(folder).into_iter().collect()
+    }
+
+    pub fn of_node(&self, node: NodeId) -> Arrivals {
+        self.0.get(&node).into_iter().flatten().copied().collect()
+    }
+
+    /// The time at which the line at `offset` of `node`'s log arrived, in ns since the run began. Lines from
+    /// before the run get the time 0, and lines after the last arrival get no time.
+    pub fn time_of(&self, node: NodeId, offset: u64) -> Option<u64> {
+        let own = self.0.get(&node)?;
+        match own.partition_point(|arrival| arrival.length <= offset) {
+            0 => Some(0),
+            position => own.get(position).map(|arrival| arrival.time),
+        }
+    }
+}
+
+impl FromIterator<Arrival> for Arrivals {
+    fn from_iter<I: IntoIterator<Item = Arrival>>(arrivals: I) -> Arrivals {
+        let mut by_node: BTreeMap<NodeId, Vec<Arrival>> = BTreeMap::new();
+        arrivals.into_iter().for_each(|it| by_node.entry(it.node).or_default().push(it));
+        Arrivals(by_node)
     }
 }
 

@@ -13,7 +13,7 @@ use workloads::workload::Workload;
 
 use crate::metrics::Metrics;
 use crate::own_workload::{self, RecordedWorkload};
-use crate::results::{Results, RunFacts, RunInfo};
+use crate::results::{Results, RoleSample, RunFacts, RunInfo};
 
 /// A run that cannot be read.
 #[derive(Debug, thiserror::Error)]
@@ -93,7 +93,15 @@ pub struct RecordedRun {
 impl RecordedRun {
     /// Reads all files of a run.
     pub fn read(folder: &Path) -> Result<RecordedRun, ReadRunError> {
-        let info = info(folder)?;
+        RecordedRun::complete(folder, info(folder)?, faults(folder)?)
+    }
+
+    /// Reads the other files of the run with this `info` and these `faults`.
+    pub fn complete(
+        folder: &Path,
+        info: RunInfo,
+        faults: Vec<FaultRecord>,
+    ) -> Result<RecordedRun, ReadRunError> {
         let path = folder.join("history.jsonl");
         let (events, truncated) =
             read_events(BufReader::new(open(&path)?), TruncatedTail::Tolerate)
@@ -108,14 +116,15 @@ impl RecordedRun {
             },
         };
         facts.was_disk_too_full |= folder.join(DISK_WAS_TOO_FULL).exists();
-        // Older runs have no such file.
-        let path = folder.join("roles.jsonl");
-        if path.exists() {
-            facts.roles = read_json_lines(&path)?;
-        }
-        let faults = faults(folder)?;
+        facts.roles = roles(folder)?;
         Ok(RecordedRun { info, events, truncated, facts, faults })
     }
+}
+
+/// Reads `roles.jsonl`, which runs of earlier releases lack.
+pub fn roles(folder: &Path) -> Result<Vec<RoleSample>, ReadRunError> {
+    let path = folder.join("roles.jsonl");
+    if path.exists() { read_json_lines(&path) } else { Ok(Vec::new()) }
 }
 
 /// Reads `run.json`.
@@ -133,14 +142,19 @@ pub fn results(folder: &Path) -> Result<Results, ReadRunError> {
     read_json(&folder.join("results.json"))
 }
 
-/// Reads the metrics in `results.json`; none if an earlier release wrote the file.
-pub fn metrics(folder: &Path) -> Result<Option<Metrics>, ReadRunError> {
+/// Reads `results.json` with its metrics, which the files of earlier releases lack.
+pub fn results_and_metrics(folder: &Path) -> Result<(Results, Option<Metrics>), ReadRunError> {
     #[derive(serde::Deserialize)]
     struct File {
         #[serde(rename = "figures")]
         metrics: Option<Metrics>,
     }
-    read_json(&folder.join("results.json")).map(|file: File| file.metrics)
+    let path = folder.join("results.json");
+    let bytes = read_bytes(&path)?;
+    let metrics = serde_json::from_slice(&bytes).ok().and_then(|file: File| file.metrics);
+    let results =
+        serde_json::from_slice(&bytes).map_err(|source| ReadRunError::Json { path, source })?;
+    Ok((results, metrics))
 }
 
 /// The file with the checks that were made on the running nodes, and not on the history.
@@ -174,11 +188,12 @@ fn find_workload(run: &Path, name: &str, kept: &Path) -> Result<&'static Workloa
         .ok_or_else(|| ReadRunError::Workload { name: name.to_owned(), path: run.join("run.json") })
 }
 
-/// The faults, each with its latest record.
+/// The faults, each with its latest record. A run whose cluster did not start has none.
 pub fn faults(folder: &Path) -> Result<Vec<FaultRecord>, ReadRunError> {
+    let path = folder.join("schedule.jsonl");
     let mut faults = Vec::new();
-    for record in read_json_lines(&folder.join("schedule.jsonl"))? {
-        replace_or_push(&mut faults, record);
+    if path.exists() || folder.join("facts.json").exists() {
+        read_json_lines(&path)?.into_iter().for_each(|it| replace_or_push(&mut faults, it));
     }
     Ok(faults)
 }
@@ -186,8 +201,7 @@ pub fn faults(folder: &Path) -> Result<Vec<FaultRecord>, ReadRunError> {
 /// Reads one value from each line. Only the last line may be incomplete, after the harness was
 /// killed.
 pub fn read_json_lines<T: DeserializeOwned>(path: &Path) -> Result<Vec<T>, ReadRunError> {
-    let bytes = std::fs::read(path)
-        .map_err(|source| ReadRunError::Open { path: path.to_owned(), source })?;
+    let bytes = read_bytes(path)?;
     let text = String::from_utf8_lossy(&bytes);
     let lines: Vec<&str> = text.lines().collect();
     let mut values = Vec::with_capacity(lines.len());
@@ -205,8 +219,12 @@ pub fn read_json_lines<T: DeserializeOwned>(path: &Path) -> Result<Vec<T>, ReadR
 }
 
 fn read_json<T: DeserializeOwned>(path: &Path) -> Result<T, ReadRunError> {
-    serde_json::from_reader(BufReader::new(open(path)?))
+    serde_json::from_slice(&read_bytes(path)?)
         .map_err(|source| ReadRunError::Json { path: path.to_owned(), source })
+}
+
+fn read_bytes(path: &Path) -> Result<Vec<u8>, ReadRunError> {
+    std::fs::read(path).map_err(|source| ReadRunError::Open { path: path.to_owned(), source })
 }
 
 fn open(path: &Path) -> Result<File, ReadRunError> {

@@ -8,6 +8,7 @@ pub mod bundled;
 pub mod embedded;
 pub mod failure;
 pub mod host;
+pub mod node_journal;
 pub mod run;
 pub mod scenario;
 pub mod usage;

@@ -53,7 +53,10 @@ pub(crate) fn run(script: &str, options: &str, code: i32) -> TestFolder {
 }
 
 fn metrics(dir: &TestFolder) -> Metrics {
-    recorded_run::metrics(&dir.only_run().0).expect("it has results").expect("they have figures")
+    recorded_run::results_and_metrics(&dir.only_run().0)
+        .expect("it has results")
+        .1
+        .expect("they have figures")
 }
 
 fn row(metrics: &Metrics, operations: Operations) -> &Row {

@@ -2,13 +2,12 @@
 //! links to it, and still fails its campaign, because the same symptom can have a new cause.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 
 use nemesis::FaultClass;
 use platform::output;
-use report::recorded_run;
 use report::results::{ADAPTER_FILE, KNOWN_BUGS};
 use runner::failure::{FaultsAndSettings, Signature};
+use runner::run::Run;
 use runner::run::detection::evidence;
 use serde::Deserialize;
 
@@ -39,10 +38,9 @@ pub(super) fn check(table: &toml::Table) -> Result<(), String> {
     bug.failures.iter().try_for_each(check_pattern)
 }
 
-/// The first known bug that fits `failure` of the run in the folder `run`, which has lost these files.
-pub(crate) fn matching(run: &Path, failure: &Signature, lost: &BTreeSet<String>) -> Option<Label> {
-    let info = recorded_run::info(run).ok()?;
-    let tables = info.options[ADAPTER_FILE][KNOWN_BUGS].as_array()?;
+/// The first known bug that fits `failure` of `run`, which has lost these files.
+pub(crate) fn matching(run: &Run, failure: &Signature, lost: &BTreeSet<String>) -> Option<Label> {
+    let tables = run.info.options[ADAPTER_FILE][KNOWN_BUGS].as_array()?;
     let mut bugs = tables.iter().flat_map(KnownBug::deserialize).filter(|bug| {
         let is_lost = |path: &String| lost.iter().any(|it| it == path);
         bug.failures.iter().any(|known| known.matches_failure(failure))
@@ -50,7 +48,7 @@ pub(crate) fn matching(run: &Path, failure: &Signature, lost: &BTreeSet<String>)
     });
     let bug = bugs.find(|KnownBug { faults, settings, .. }| {
         let needs = FaultsAndSettings { faults: faults.clone(), settings: settings.clone() };
-        let had = evidence::of_run(run).map(|it| it.had_before(std::slice::from_ref(failure)));
+        let had = evidence::of_finished(run).map(|it| it.had_before(std::slice::from_ref(failure)));
         had.is_ok_and(|had| had.satisfies(&needs))
     })?;
     Some(Label { title: bug.title, issue: bug.issue })

@@ -6,7 +6,8 @@ use std::path::Path;
 use report::latency::LatencyHistogram;
 use report::metrics::{Cost, Percentile, Period, Phase, Scope};
 use report::metrics::{FaultMetrics, Measurement, Operations, Outage, ScheduledOperation};
-use report::recorded_run::{ReadRunError, RecordedRun};
+use report::recorded_run::RecordedRun;
+use runner::run::Run;
 use serde::{Deserialize, Serialize};
 use systems::seed::stream_seed;
 
@@ -54,9 +55,10 @@ impl Distribution {
 
 impl CaseMetrics {
     /// The metrics of the run in this folder.
-    pub fn read(folder: &Path) -> Result<CaseMetrics, ReadRunError> {
-        let run = RecordedRun::read(folder)?;
-        Ok(CaseMetrics::of_run(folder, &run, &Measurement::of_run(folder, &run)))
+    pub fn read(folder: &Path) -> anyhow::Result<CaseMetrics> {
+        let run = Run::read(folder)?;
+        let run = run.recorded()?;
+        Ok(CaseMetrics::of_run(folder, run, &Measurement::of_run(folder, run)))
     }
 
     pub(super) fn of_run(

@@ -5,9 +5,10 @@ use std::path::{Path, PathBuf};
 
 use report::exit_code;
 use report::metrics::{Measurement, Metrics, Operations, Outcome, Phase, Scope};
-use report::recorded_run::{self, ReadRunError, RecordedRun};
+use report::recorded_run::RecordedRun;
 use report::terminal::verdict_word;
 use runner::host::PROCESSOR;
+use runner::run::Run;
 use runner::run::records::find_runs::find_runs;
 use workloads::checker::Verdict;
 
@@ -35,7 +36,7 @@ pub enum GroupError {
     )]
     Empty(String),
     #[error(transparent)]
-    Read(#[from] ReadRunError),
+    Read(#[from] anyhow::Error),
 }
 
 /// What a comparison needs to know about one run.
@@ -53,13 +54,15 @@ struct MeasuredRun {
 }
 
 impl MeasuredRun {
-    fn read(folder: &Path) -> Result<MeasuredRun, ReadRunError> {
+    fn read(folder: &Path) -> anyhow::Result<MeasuredRun> {
+        let run = Run::read(folder)?;
         // The verdict of a run in which the harness failed says nothing about the system.
-        let verdict = recorded_run::results(folder)
-            .ok()
+        let verdict = run
+            .results
+            .as_ref()
             .filter(|results| results.exit_code != exit_code::HARNESS_FAILURE)
             .map(|results| results.verdict);
-        Ok(MeasuredRun::new(folder, &RecordedRun::read(folder)?, verdict))
+        Ok(MeasuredRun::new(folder, run.recorded()?, verdict))
     }
 
     fn new(folder: &Path, run: &RecordedRun, verdict: Option<Verdict>) -> MeasuredRun {

@@ -233,7 +233,7 @@ impl Search {
                 return Ok(None);
             }
         }
-        let mut events = observation::observed(run.folder_with_results()?)?.events;
+        let mut events = observation::observed(run.with_results()?.folder())?.events;
         run.remove();
         let times = START.as_nanos() as i64..self.end.as_nanos() as i64;
         events.retain(|event| {

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use maud::html;
 use platform::output;
 use quick_junit::Report;
-use report::{disk_losses, recorded_run, words};
+use report::{disk_losses, words};
 use runner::run::command_line::{quoted, with_arguments};
 use runner::run::records::own_files;
 use tracer::triggers::Trigger;
@@ -68,11 +68,9 @@ impl RunSource for Moments<'_> {
         let remark = if is_accepted { ", accepted" } else { "" };
         output::note(&format!("{}: {name}: {evidence}{remark}", self.tried.len()));
         if *status == RunStatus::Failed {
-            let faults = Vec::from_iter(
-                ended.run.folder.iter().flat_map(|run| recorded_run::faults(run)).flatten(),
-            );
+            let faults = ended.run.recorded.as_ref().map_or(&[][..], |run| &run.faults);
             let model =
-                disk_losses::describe_disk_model(&faults).map(|model| format!("\n  it {model}"));
+                disk_losses::describe_disk_model(faults).map(|model| format!("\n  it {model}"));
             let scenario = quoted(ended.job.spec.scenario.clone().unwrap_or_default().as_os_str());
             let command = with_arguments(&[format!("--scenario {scenario}")]);
             self.failed.push(format!(

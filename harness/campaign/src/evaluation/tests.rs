@@ -33,7 +33,7 @@ pub(crate) fn outcome(case: &str, had: &[&str], failures: &[&str]) -> RunOutcome
     RunOutcome {
         id: RunId(number),
         ended_after: number as f64,
-        failures: read_failures(Some("/nowhere".as_ref()), &evidence, &purpose),
+        failures: read_failures(None, &evidence, &purpose),
         folder: Some(format!("runs/{number}")),
         portable_command: format!("harness --seed={number}"),
         evidence,

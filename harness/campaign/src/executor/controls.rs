@@ -127,7 +127,7 @@ pub fn execute(runs: &ChildRuns, spec: &RunSpec, out: &Path) -> anyhow::Result<O
     let of_services = ResolvedRun::resolve(spec.clone()).map(|run| run.time_of_services());
     let limit = TIMEOUT + spec.recovery_limit * 4 + of_services.unwrap_or_default();
     let mut run = Pool::new(runs, 1).one_within((), Request::new(spec.clone(), out), limit)?;
-    if let Some(run) = run.as_mut().filter(|run| run.results.is_none()) {
+    if let Some(run) = run.as_mut().filter(|run| run.results().is_none()) {
         super::jobs::complete_files(run, true)?;
     }
     Ok(run)
@@ -137,7 +137,7 @@ impl ChildRun {
     /// The result of this run as a negative control.
     pub fn control_result(&self) -> Observed {
         self.folder.as_deref().and_then(Observed::of_run).unwrap_or_else(|| {
-            let summary = self.results.as_ref().map(|results| results.summary.clone());
+            let summary = self.results().map(|results| results.summary.clone());
             Observed::NotMade { reason: summary.unwrap_or_else(|| self.stderr_tail(STDERR_LINES)) }
         })
     }

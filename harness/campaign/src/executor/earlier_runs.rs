@@ -47,7 +47,7 @@ pub fn execute_earlier_runs(run: &mut ResolvedRun) -> anyhow::Result<bool> {
                     return Ok((runner::run::phases::control::Observed::Missing, true));
                 };
                 let observed = child.control_result();
-                let has_results = child.results.is_some();
+                let has_results = child.results().is_some();
                 let child_has_failed = !child.evidence().failures.is_empty();
                 let check = check_of(&child, "the negative control", observed.check());
                 let is_last = !has_results || child_has_failed;
@@ -111,7 +111,7 @@ fn check_of(run: &ChildRun, what: &str, otherwise: Check) -> Check {
     let folder = run.folder.as_deref().map(runner::run::relative_to_cwd).unwrap_or_default();
     let undecided = evidence.inconclusive.iter().find(|it| it.kind == InconclusiveKind::Undecided);
     if let Some(failure) = evidence.failures.first() {
-        let found = run.folder.as_deref().and_then(|it| runner::run::detection::find(it, failure));
+        let found = run.recorded.as_ref().and_then(|it| it.find(failure));
         let found = found.map_or_else(|| failure.to_string(), |it| it.sentence().to_owned());
         let summary = format!("{what} failed the check `{}`: {found}; see {folder}", failure.check);
         // A failed recovery is no violation, and must not hide the exit code 3 of the main run.

@@ -8,8 +8,8 @@ use report::exit_code::Exit;
 use report::files::WriteError;
 use runner::failure::Evidence;
 use runner::run::RunSpec;
-use runner::run::detection::evidence::{has_ended, has_load};
-use runner::run::records::{cut_off, own_files};
+use runner::run::recorded::{Run, complete_cut_off, has_ended, has_load};
+use runner::run::records::own_files;
 use runner::run::simulation::spin;
 
 use super::child_runs::ChildRuns;
@@ -189,7 +189,7 @@ pub(crate) fn execute_queue(
             }
             // The files of a run on a full disk may show a real violation.
             let counts = matches!(run.exit, Exit::Invalid | Exit::NotRecovered)
-                || run.folder.as_deref().is_some_and(runner::run::detection::was_disk_too_full);
+                || run.recorded.as_ref().is_some_and(Run::was_disk_too_full);
             if run.interrupted && !counts {
                 if run.has_results() {
                     run.remove();
@@ -213,7 +213,7 @@ pub(crate) fn execute_queue(
 /// Builds the record of a run that has ended. If the run was cut off before its checks, checks its
 /// history here.
 fn finish(root: &Path, running: Running, mut run: ChildRun) -> EndedJob {
-    let is_cut_off = run.results.is_none();
+    let is_cut_off = run.results().is_none();
     // The tracer reports a hang itself only if a single node has spun.
     if let Some(((sentence, time), folder)) = running.hang.clone().zip(run.folder.as_deref())
         && is_cut_off
@@ -242,12 +242,15 @@ fn finish(root: &Path, running: Running, mut run: ChildRun) -> EndedJob {
 /// Completes a run that was cut off: checks its files if it `needs_check`, and records them.
 pub(super) fn complete_files(run: &mut ChildRun, needs_check: bool) -> anyhow::Result<()> {
     let Some(folder) = run.folder.as_deref() else { return Ok(()) };
-    if needs_check && has_load(folder) {
-        let recorded = cut_off::read(folder)?;
-        let results = runner::run::judge_recorded(folder, &recorded)?.results;
-        (run.exit, run.results) = (results.exit(), Some(results));
-    } else if needs_check {
-        cut_off::examine_nodes(folder)?;
+    // A run may be killed before it has written its options.
+    if needs_check && (run.recorded.is_some() || has_load(folder)) {
+        let mut recorded = complete_cut_off(folder)?;
+        if recorded.has_load() {
+            let (judged, checked) = runner::run::judge_recorded(&recorded)?;
+            run.exit = judged.results.exit();
+            recorded = checked;
+        }
+        run.recorded = Some(recorded);
     }
     own_files::record_run(folder);
     Ok(())
@@ -304,11 +307,11 @@ impl EndedJob {
         let folder = run.folder.clone().unwrap_or_default();
         let is_checked = has_ended(&folder) && folder.join("report.html").exists();
         let check_error = complete_files(&mut run, !is_checked).err();
-        let facts = run.results.as_ref().map(|results| &results.facts);
-        run.interrupted = facts.is_none_or(|facts| facts.interrupted);
-        run.took = Duration::from_nanos(facts.map_or(0, |facts| facts.end));
+        let facts = run.results().map(|results| (results.facts.interrupted, results.facts.end));
+        let (interrupted, end) = facts.unwrap_or((true, 0));
+        (run.interrupted, run.took) = (interrupted, Duration::from_nanos(end));
         // Without its options, a failure only lacks the command that repeats it.
-        job.spec = RunSpec::from_run(&folder).unwrap_or(job.spec);
+        job.spec = run.recorded.as_ref().and_then(|it| it.spec().ok().cloned()).unwrap_or(job.spec);
         let evidence = run.evidence();
         let record = RunRecord::new(root, &job, started, &run, &evidence);
         EndedJob { job, run, record, evidence, is_late: false, check_error }

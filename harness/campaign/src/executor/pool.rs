@@ -14,8 +14,9 @@ use nix::sys::memfd::{MFdFlags, memfd_create};
 use nix::sys::signal::Signal;
 use report::checklist::{CONTROL, LIMITS};
 use report::exit_code::Exit;
-use report::recorded_run;
 use report::results::Results;
+use runner::failure::Failure;
+use runner::run::Run;
 use runner::run::RunSpec;
 use runner::run::logs::node_logs;
 use runner::run::records::own_files;
@@ -82,15 +83,14 @@ fn io_error(error: anyhow::Error) -> io::Error {
 }
 
 /// A run in a child process that has exited, with its results.
-#[derive(Debug)]
 pub struct ChildRun {
     pub exit: Exit,
     /// The `out` folder of a [`Request::InFolder`]; `None` for other requests.
     pub(super) out: Option<PathBuf>,
     /// The folder that the run created in `out`.
     pub folder: Option<PathBuf>,
-    /// The results that the run wrote into `folder`. `None` if the run ended before its checks.
-    pub results: Option<Results>,
+    /// What the run has recorded in `folder`.
+    pub recorded: Option<Run>,
     /// Whether this process received a stop signal while the run was going.
     pub interrupted: bool,
     began_at: jiff::Timestamp,
@@ -103,23 +103,34 @@ impl ChildRun {
     /// The run that a process has left in `out`. The exit code is that of its results, if it has any.
     pub(super) fn from_output_folder(out: Option<PathBuf>) -> ChildRun {
         let folder = out.as_ref().and_then(|out| std::fs::canonicalize(out.join(LATEST)).ok());
-        let results = folder.as_ref().and_then(|folder| recorded_run::results(folder).ok());
+        let recorded = folder.as_ref().and_then(|folder| Run::read(folder).ok());
+        let results = recorded.as_ref().and_then(|run| run.results.as_ref());
         ChildRun {
-            exit: results.as_ref().map_or(Exit::Abandoned, Results::exit),
+            exit: results.map_or(Exit::Abandoned, Results::exit),
             interrupted: false,
             out,
             folder,
-            results,
+            recorded,
             began_at: jiff::Timestamp::now(),
             took: Duration::ZERO,
             cpu: Duration::ZERO,
         }
     }
 
+    /// `None` if the run ended before its checks.
+    pub fn results(&self) -> Option<&Results> {
+        self.recorded.as_ref()?.results.as_ref()
+    }
+
+    /// The failures that the run has recorded.
+    pub fn failures(&self) -> &[Failure] {
+        self.recorded.as_ref().map_or(&[], Run::failures)
+    }
+
     /// How long a real run took from its launch until its nodes served and its clients were
     /// connected.
     pub(crate) fn start_of_cluster(&self) -> Option<Duration> {
-        let serving = i128::from(self.results.as_ref()?.facts.began_at?);
+        let serving = i128::from(self.results()?.facts.began_at?);
         Some(Duration::from_nanos((serving - self.began_at.as_nanosecond()).try_into().ok()?))
     }
 
@@ -135,16 +146,14 @@ impl ChildRun {
 
     /// Whether the run wrote results, and they agree with the exit code of its process.
     pub(super) fn has_results(&self) -> bool {
-        self.results.as_ref().is_some_and(|results| results.exit() == self.exit)
+        self.results().is_some_and(|results| results.exit() == self.exit)
     }
 
-    /// The folder of the run, provided that the run wrote results. Otherwise fails with
-    /// [`NoResultsError`], which quotes the end of the run's stderr.
-    pub(crate) fn folder_with_results(&self) -> anyhow::Result<&Path> {
-        self.folder
-            .as_deref()
-            .filter(|_| self.results.is_some())
-            .ok_or_else(|| self.no_results_error().into())
+    /// The run, provided that it wrote results. Otherwise fails with [`NoResultsError`], which quotes the end of
+    /// the run's stderr.
+    pub(crate) fn with_results(&self) -> anyhow::Result<&Run> {
+        let checked = self.recorded.as_ref().filter(|run| run.results.is_some());
+        checked.ok_or_else(|| self.no_results_error().into())
     }
 
     /// The error for a command that cannot continue because this run left no results.

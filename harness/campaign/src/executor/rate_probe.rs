@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use platform::output;
 use record::refusal;
-use report::recorded_run::RecordedRun;
 use runner::run::RunSpec;
 use runner::run::prepare::resolved::ResolvedRun;
 use runner::run::spec::SpareClients;
@@ -63,7 +62,7 @@ pub(super) fn spec(run: &ResolvedRun) -> Result<RunSpec, BadUsage> {
 /// Prints and returns the rate that its finished `probe` suggests for `run`.
 pub(super) fn choose_rate(run: &ResolvedRun, probe: &ChildRun) -> f64 {
     let offered = RunSpec::default().rate * headroom(run);
-    let recorded = probe.folder.as_deref().and_then(|folder| RecordedRun::read(folder).ok());
+    let recorded = probe.recorded.as_ref().and_then(|run| run.recorded().ok());
     // Each workload of a combined run has the whole rate.
     let served = recorded.map_or(0.0, |it| served_per_second(&it.events)) / run.parts.len() as f64;
     let rate = rate_for(served, offered, headroom(run));

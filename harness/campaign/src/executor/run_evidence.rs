@@ -4,7 +4,7 @@ use report::exit_code::Exit;
 use runner::failure::{
     Evidence, FaultEffects, HARNESS, InconclusiveCheck, InconclusiveKind, RECOVERY, USAGE,
 };
-use runner::run::detection::evidence::{has_ended, has_load, read};
+use runner::run::detection::evidence;
 
 use super::pool::ChildRun;
 
@@ -13,11 +13,7 @@ const STDERR_LINES: usize = 4;
 
 impl ChildRun {
     pub fn evidence(&self) -> Evidence {
-        let mut evidence = self
-            .folder
-            .as_deref()
-            .map(|folder| read(folder, self.results.as_ref()))
-            .unwrap_or_default();
+        let mut evidence = self.recorded.as_ref().map(evidence::of).unwrap_or_default();
         let reason =
             || format!("exit code {}: {}", self.exit.code(), self.stderr_tail(STDERR_LINES));
         if !self.has_results() {
@@ -29,9 +25,9 @@ impl ChildRun {
             ));
         }
         if self
-            .folder
-            .as_deref()
-            .is_some_and(|run| has_load(run) && (self.results.is_none() || !has_ended(run)))
+            .recorded
+            .as_ref()
+            .is_some_and(|run| run.has_load() && (run.results.is_none() || !run.has_ended()))
         {
             let reason =
                 format!("the run ended before its cluster was seen to recover; {}", reason());

@@ -8,7 +8,7 @@ use platform::output;
 use report::coverage::CoverageCell;
 use report::exit_code::Exit;
 use report::results::Results;
-use report::{recorded_run, words};
+use report::words;
 use runner::failure::{Evidence, Signature};
 use serde::{Deserialize, Serialize};
 
@@ -97,7 +97,7 @@ impl RunRecord {
     ) -> RunRecord {
         let stderr = run.stderr_tail(STDERR_LINES).replace('\n', " ");
         let kept_from = stderr.ceil_char_boundary(stderr.len().saturating_sub(STDERR_BYTES));
-        let metrics = run.folder.as_ref().and_then(|folder| recorded_run::metrics(folder).ok()?);
+        let metrics = run.recorded.as_ref().and_then(|run| run.metrics.clone());
         // The process of a run exits with 255 if its cluster does not start, but that is a failure
         // of the system under test and not of the harness.
         let exit = if evidence.exit() == Exit::Invalid { Exit::Invalid } else { run.verdict() };
@@ -126,7 +126,7 @@ impl RunRecord {
             remaining: evidence.failures.clone(),
             struck_by: Vec::new(),
         };
-        match &run.results {
+        match run.results() {
             Some(results) => record.add_results(results),
             None if run.exit == Exit::Valid => {
                 record.summary = "the run ended with exit code 0, but left no results".to_owned();

@@ -10,9 +10,9 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
 use platform::output;
-use runner::run::detection::evidence::has_ended;
 use runner::run::prepare::resolved::ResolvedRun;
 use runner::run::process::overtime::EXTRA_LIMITS;
+use runner::run::recorded::has_ended;
 use runner::run::simulation;
 
 use super::child_runs::{ask_to_finish, pass_on, signal_tracer};

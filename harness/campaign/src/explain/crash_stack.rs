@@ -31,7 +31,7 @@ pub(crate) fn find(
     for _ in 0..REPETITIONS_MAX {
         let request = Request::of_steps(&spec, &work.join("traced"))?;
         let Some(traced) = Pool::new(runs, 1).one_within((), request, limit)? else { break };
-        stack = traced.folder.as_deref().and_then(|it| detection::stacks::find(it, crash));
+        stack = traced.recorded.as_ref().and_then(|it| detection::stacks::find(it, crash));
         traced.remove();
         if stack.is_some() || !ends_by(&spec, false, deadline) {
             break;

@@ -5,16 +5,17 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use nemesis::FaultClass;
 use nemesis::sequence::postponement;
 use record::{FaultOutcome, FaultRecord};
-use report::recorded_run;
 use runner::failure::Signature;
-use runner::failure::title;
+use runner::run::Run;
+use runner::run::RunSpec;
 use runner::run::detection::evidence;
 use runner::run::prepare::moved;
 use runner::run::prepare::near;
 use runner::run::spec::DEFAULT_SYSTEM;
-use runner::run::{RunSpec, detection};
+use runner::run::story::Story;
 use runner::scenario::{
     BegunStep, Identity, PATHS, Scenario, ScenarioError, Step, time_in_steps, triggered_at,
 };
@@ -43,25 +44,30 @@ pub struct KeptTest {
 }
 
 impl KeptTest {
-    /// Builds the test for a `group` of failures from the run in the folder `run`. The primary
-    /// failure comes first in `group`.
-    pub fn of_run(run: &Path, group: &[Signature]) -> anyhow::Result<KeptTest> {
-        let evidence = evidence::of_run(run)?;
-        let faults = faults_of(run)?;
-        let lead = group.first().and_then(|lead| detection::find(run, lead));
+    /// Builds the test for a `group` of failures from `run`. The primary failure comes first in `group`.
+    pub fn of_run(run: &Run, group: &[Signature]) -> anyhow::Result<KeptTest> {
+        let evidence = evidence::of_finished(run)?;
+        let lead = group.first().and_then(|lead| run.find(lead)).map(|it| Story::new(run, it));
         let scenario = scenario(run)?;
         let mut named = EntrySignatures::default();
         named.add(group);
+        let mut had = evidence.had_before(group);
+        // A fault that began after a crash or an outage is no condition of that failure.
+        if let Some(story) = lead.as_ref().filter(|it| !it.failure.signature.is_wrong_data()) {
+            had.faults.retain(|class| {
+                story.faults.iter().any(|it| FaultClass::of(&it.kind) == Some(*class))
+            });
+        }
         let finding = Identity {
-            title: lead.map(|lead| title::of(&lead, &faults)).unwrap_or_default(),
-            had: Some(evidence.had_before(group)),
+            title: lead.map(|story| story.title()).unwrap_or_default(),
+            had: Some(had),
             system: evidence.conditions.system,
             idle_steps: idle_among(&scenario.steps, run)?,
             failures: named.failures,
             consequences: named.consequences,
             ..Identity::default()
         };
-        Ok(KeptTest { scenario, finding, origin: run.to_owned(), entry: None })
+        Ok(KeptTest { scenario, finding, origin: run.folder().to_owned(), entry: None })
     }
 
     /// Loads the test that the user named on the command line. `given` is the issue link of an
@@ -80,9 +86,10 @@ impl KeptTest {
             |reason: &str| anyhow::Error::from(BadUsage(format!("{} {reason}", given.display())));
         match Vec::from_iter(linked)[..] {
             [] if given.is_dir() => {
-                let group = grouping::first_group(given, accepted)?
+                let run = Run::read(given)?;
+                let group = grouping::first_group(&run, accepted)?
                     .ok_or_else(|| refused("has no violation"))?;
-                KeptTest::of_run(given, &group.signatures())
+                KeptTest::of_run(&run, &group.signatures())
             }
             [] => Ok(KeptTest::of_scenario(read(given)?, file_of(given))),
             [(position, entry)] => {
@@ -129,12 +136,6 @@ impl KeptTest {
     }
 }
 
-/// Reads the fault records of the run in the folder `run`. Empty if the cluster did not start.
-pub(super) fn faults_of(run: &Path) -> Result<Vec<FaultRecord>, recorded_run::ReadRunError> {
-    recorded_run::faults(run)
-        .or_else(|error| if detection::has_not_started(run) { Ok(Vec::new()) } else { Err(error) })
-}
-
 /// The path of the adapter file that `given` uses, where `given` is a run folder or the file of a
 /// finding.
 pub fn adapter_file_of(given: &Path) -> Option<PathBuf> {
@@ -142,27 +143,23 @@ pub fn adapter_file_of(given: &Path) -> Option<PathBuf> {
     Scenario::read(&file).ok()?.options.get("adapter").map(PathBuf::from)
 }
 
-/// The numbers, from 1, of the steps whose fault had no confirmed effect in the run in the folder
-/// `run`.
-pub(crate) fn idle_steps(run: &Path) -> anyhow::Result<BTreeSet<usize>> {
-    idle_among(&RunSpec::from_run(run)?.steps, run)
+/// The numbers, from 1, of the steps whose fault had no confirmed effect in `run`.
+pub(crate) fn idle_steps(run: &Run) -> anyhow::Result<BTreeSet<usize>> {
+    idle_among(&run.spec()?.steps, run)
 }
 
-fn idle_among(steps: &[Step], run: &Path) -> anyhow::Result<BTreeSet<usize>> {
-    let mut faults = faults_of(run)?;
-    faults.retain(|fault| fault.outcome == FaultOutcome::Installed);
-    let acted = BegunStep::all(&RunSpec::from_run(run)?.steps, &faults);
-    let idle = (1..).zip(steps).filter(|(_, step)| acted.iter().all(|begun| begun.step != **step));
+fn idle_among(steps: &[Step], run: &Run) -> anyhow::Result<BTreeSet<usize>> {
+    let mut acted = run.injected_steps()?;
+    acted.retain(|(_, fault)| fault.outcome == FaultOutcome::Installed);
+    let idle = (1..).zip(steps).filter(|(_, step)| acted.iter().all(|(acted, _)| acted != step));
     Ok(idle.map(|(number, _)| number).collect())
 }
 
-/// Builds a short scenario for the run in the folder `run`. The scenario omits most options that
-/// the system ignores or that have their default values.
-fn scenario(run: &Path) -> anyhow::Result<Scenario> {
-    let info = recorded_run::info(run)?;
-    let faults = faults_of(run)?;
-    let recorded = RunSpec::from_run(run)?;
-    let begun = begun_steps(&recorded, &faults);
+/// Builds a short scenario for `run`. The scenario omits most options that the system ignores or that have their
+/// default values.
+fn scenario(run: &Run) -> anyhow::Result<Scenario> {
+    let (info, recorded) = (&run.info, run.spec()?.clone());
+    let begun = begun_steps(&recorded, &run.faults);
     let at_events = begun.iter().filter(|begun| begun.step.is_at_event());
     let times = near::text(at_events.map(|begun| begun.time));
     let spec = recorded.steps(begun.into_iter().map(|begun| begun.step).collect());

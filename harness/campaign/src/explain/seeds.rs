@@ -53,10 +53,10 @@ pub(crate) fn ask_about_steps(
     idle: &BTreeSet<usize>,
 ) -> OracleAnswer {
     let answer = oracle.classify_run(&run.evidence());
-    let Some(folder) = run.folder.as_deref().filter(|_| answer == OracleAnswer::Passed) else {
+    let Some(recorded) = run.recorded.as_ref().filter(|_| answer == OracleAnswer::Passed) else {
         return answer;
     };
-    match kept_test::idle_steps(folder) {
+    match kept_test::idle_steps(recorded) {
         Ok(now) => now
             .difference(idle)
             .next()

@@ -1,6 +1,6 @@
 //! Tests that the failures which a run links to one cause form one group.
 
-use runner::failure::{Failure, Signature};
+use runner::failure::{Failure, Kind, LoggedLine, Signature};
 use runner::run::detection::causes::{link_to_crashes, without_duplicates};
 
 use super::group_failures;
@@ -14,11 +14,11 @@ const DEAF: &str = "check = 'recovery', asked = 'status', message = 'timeout'";
 fn groups(failures: &[(&str, &str)]) -> Vec<usize> {
     let mut failures = Vec::from_iter(failures.iter().map(|(node, fields)| {
         let signature = Signature::example(fields);
-        Failure {
-            is_first_of_last_process: *fields == PANIC,
-            exit: signature.ended.clone(),
-            ..Failure::new(signature, node.to_string().try_into().ok(), String::new())
+        let mut failure = Failure::new(signature, node.to_string().try_into().ok(), String::new());
+        if *fields == PANIC {
+            failure.kind = Kind::Logged(LoggedLine { offset: 0, is_first_of_last_process: true });
         }
+        failure.stays_down()
     }));
     link_to_crashes(&mut failures, 3);
     group_failures(without_duplicates(failures)).iter().map(|it| it.others.len() + 1).collect()
@@ -42,4 +42,11 @@ fn the_hang_of_another_node_belongs_to_a_panic_only_if_no_majority_is_left() {
     assert_eq!(groups(&[("n2", DEAF), ("n1", PANIC)]), [1, 1]);
     assert_eq!(groups(&[("n1", DEAF), ("n2", DEAF), ("n1", PANIC)]), [1, 1]);
     assert_eq!(groups(&[("n3", DEAF), ("n1", PANIC), ("n2", PANIC)]), [2]);
+}
+
+#[test]
+fn a_missed_limit_belongs_to_a_crash_that_has_left_its_node_down() {
+    let limit = "check = 'limit recovery under 2s'";
+    assert_eq!(groups(&[("", limit), ("n1", SIGNAL)]), [2]);
+    assert_eq!(groups(&[("", limit), ("n1", "check = 'crash', message = 'x'")]), [1, 1]);
 }

@@ -286,10 +286,12 @@ impl Finding {
                 format!("occurred with {}", words::join_with_and(&settings()))
             }
             None => {
-                let kinds = Vec::from_iter(
-                    self.smallest.run.evidence.conditions.faults.iter().map(String::as_str),
-                );
-                title::seen_with(&kinds)
+                let of_run = &self.smallest.run.evidence.conditions.faults;
+                let kinds = self.smallest.primary().faults.as_ref().unwrap_or(of_run);
+                match kinds.is_empty() && !of_run.is_empty() {
+                    true => "seen before any fault".to_owned(),
+                    false => title::seen_with(&Vec::from_iter(kinds.iter().map(String::as_str))),
+                }
             }
         })
     }

@@ -1,13 +1,11 @@
 //! Groups the failures of one run that probably have the same cause. Each group gets one report
 //! page, and `accept` writes one entry for it.
 
-use std::path::Path;
-
 use runner::failure::{
     AGREEMENT, CRASH, Failure, IMPOSSIBLE_RESULT, RECOVERY, REPLICA_BEHIND, REPLICAS, STALE_READ,
     Signature, TERMS, WENT_BACK,
 };
-use runner::run::detection;
+use runner::run::Run;
 use runner::run::detection::evidence;
 
 use crate::acceptance::Accepted;
@@ -46,21 +44,14 @@ pub fn group_failures(mut failures: Vec<Failure>) -> Vec<FailureGroup> {
     groups
 }
 
-/// Groups the failures of the run in the folder `run` that no accepted entry suppresses.
-fn unaccepted_groups(run: &Path, accepted: &Accepted) -> anyhow::Result<Vec<FailureGroup>> {
-    let evidence = evidence::of_run(run)?;
-    let mut failures = detection::read(run);
-    failures.retain(|failure| accepted.entry_for(&failure.signature, &evidence).is_none());
-    Ok(group_failures(failures))
-}
-
-/// The group of failures on which commands such as `shrink` and `why` work, for the run in the
-/// folder `run`: the first group that is not accepted, or else the first accepted group.
-pub fn first_group(run: &Path, accepted: &Accepted) -> anyhow::Result<Option<FailureGroup>> {
-    Ok(unaccepted_groups(run, accepted)?
-        .into_iter()
-        .chain(group_failures(detection::read(run)))
-        .next())
+/// The group of failures of `run` on which commands such as `shrink` and `why` work: the first group that is not
+/// accepted, or else the first accepted group.
+pub fn first_group(run: &Run, accepted: &Accepted) -> anyhow::Result<Option<FailureGroup>> {
+    let evidence = evidence::of_finished(run)?;
+    let all = run.failures().to_vec();
+    let mut unaccepted = all.clone();
+    unaccepted.retain(|failure| accepted.entry_for(&failure.signature, &evidence).is_none());
+    Ok(group_failures(unaccepted).into_iter().chain(group_failures(all)).next())
 }
 
 /// The sort key that puts likely causes before their consequences.
@@ -94,9 +85,11 @@ fn is_logged_after_crash(line: &Failure, crash: &Failure) -> bool {
     line.node == crash.node
         && line.signature.location.is_none()
         && line.exit_status().is_none()
-        && crash.exit.is_some()
-        && crash.log_offset.is_some()
-        && line.log_offset > crash.log_offset
+        && crash.final_exit().is_some()
+        && line
+            .logged_line()
+            .zip(crash.logged_line())
+            .is_some_and(|(line, crash)| line.offset > crash.offset)
 }
 
 impl FailureGroup {
@@ -146,17 +139,22 @@ impl FailureGroup {
 
 #[cfg(test)]
 mod tests {
+    use runner::failure::{Crash, Kind};
+
     use super::*;
 
     #[test]
     fn a_line_between_a_panic_and_its_exit_goes_with_the_panic() {
         let panic = "check = 'crash', message = 'x', location = 'a.rs'";
-        let at = |fields: &str, offset| Failure {
-            log_offset: Some(offset),
-            ..Failure::new(Signature::example(fields), None, String::new())
+        let at = |fields: &str, offset| {
+            Failure::logged(Signature::example(fields), record::NodeId(1), String::new(), offset)
         };
         let count = |offset, has_exit: bool| {
-            let crash = Failure { exit: has_exit.then(|| "SIGABRT".to_owned()), ..at(panic, 5) };
+            let mut crash = at(panic, 5);
+            if has_exit {
+                let (exit, last_words) = ("SIGABRT".to_owned(), crash.logged_line());
+                crash.kind = Kind::Crash(Crash { exit, stays_down: true, last_words, stack: None });
+            }
             group_failures(vec![crash, at("check = 'crash', message = 'stopping'", offset)]).len()
         };
         assert_eq!([count(9, true), count(1, true), count(9, false)], [1, 2, 2]);

@@ -126,6 +126,9 @@ pub struct RunFailure {
     pub group: usize,
     /// For example `Stale read on n2 during a partition`.
     pub title: String,
+    /// The kinds of the faults that had begun by then. Version 0.4.0 did not record them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub faults: Option<BTreeSet<String>>,
     /// The checker's or the system's own sentence about the failure.
     pub summary: String,
     /// The guarantee that was violated, for example `A term has at most one leader.`
@@ -139,7 +142,7 @@ pub struct RunFailure {
     /// For a crash without a message: the function at the top of its stack, if that is known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub function: Option<String>,
-    /// See [`runner::failure::Failure::is_endless`].
+    /// See [`runner::failure::Kind::Spin`].
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_endless: bool,
     /// The time by which a simulated run had shown the failure. A repetition can stop there.

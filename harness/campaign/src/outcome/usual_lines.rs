@@ -1,10 +1,10 @@
 //! Counts the log lines of valid runs, so that the page of a finding can point out unusual lines.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 
 use logs::pattern::fingerprint;
-use report::{node_log, recorded_run};
+use report::node_log;
+use runner::run::Run;
 use serde::{Deserialize, Serialize};
 
 /// Maximum number of distinct kinds of log line that are counted.
@@ -21,9 +21,9 @@ pub(crate) struct UsualLines {
 }
 
 impl UsualLines {
-    pub(crate) fn add_run(&mut self, folder: &Path) {
-        let Ok(results) = recorded_run::results(folder) else { return };
-        let kinds = node_log::kinds(folder, &results.facts, u64::MAX);
+    pub(crate) fn add_run(&mut self, run: &Run) {
+        let Some(results) = &run.results else { return };
+        let kinds = node_log::kinds(run.folder(), &results.facts, u64::MAX);
         let kinds = kinds.iter().map(|kind| (key(&kind.first.text), 1)).collect();
         self.join(UsualLines { runs: 1, kinds });
     }

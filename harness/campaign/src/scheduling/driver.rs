@@ -101,7 +101,7 @@ impl<'a> Driver<'a> {
 
     /// Records runs that the caller has executed itself, such as preflight runs.
     pub(crate) fn record(&mut self, outcomes: Vec<RunOutcome>) {
-        outcomes.into_iter().for_each(|outcome| drop(self.recorder.record(outcome)));
+        outcomes.into_iter().for_each(|outcome| drop(self.recorder.record(outcome, None)));
     }
 
     /// Executes the runs of `source` until it has no more, or the deadline of `limits` has passed.
@@ -265,8 +265,10 @@ impl<'a> Driver<'a> {
             error: &record.summary,
             was_cut_short: *is_late,
         };
-        let (outcome, status) =
-            self.recorder.record(read_outcome(&self.recorder.root, plan, &finished));
+        let (outcome, status) = self.recorder.record(
+            read_outcome(&self.recorder.root, plan, &finished),
+            finished.child.recorded.as_ref(),
+        );
         if outcome.case().is_some() && !outcome.failures.is_empty() {
             self.failed_runs.insert(job.slot.clone(), outcome.id);
         }

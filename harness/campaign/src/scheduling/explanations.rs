@@ -7,8 +7,9 @@ use std::time::{Duration, Instant};
 
 use platform::output;
 use report::trace::Trace;
+use runner::failure::Failure;
 use runner::failure::{FaultEffects, is_limit};
-use runner::run::detection;
+use runner::run::Run;
 use runner::run::records::own_files;
 
 use super::read_outcome::read_smaller_run;
@@ -59,8 +60,10 @@ const PASSES: [ExplanationPass; 6] = [
         real_min: Duration::from_secs(5),
         suits_limits: false,
         is_due: |driver, finding| {
-            let crash = || detection::find(&driver.smallest_run(finding), finding.signature());
-            finding.explanation.stack.is_none() && crash().is_some_and(|it| it.lacks_stack())
+            let lacks_stack =
+                |run: Run| run.find(finding.signature()).is_some_and(Failure::lacks_stack);
+            finding.explanation.stack.is_none()
+                && Run::read(&driver.smallest_run(finding)).is_ok_and(lacks_stack)
         },
         work: |driver, finding, time| {
             let (run, deadline) = (driver.smallest_run(finding), Instant::now() + time);
@@ -194,7 +197,7 @@ impl Driver<'_> {
     fn measure_rate(&self, finding: &Finding, time: Duration) -> anyhow::Result<Explanation> {
         let run = self.smallest_run(finding);
         let mut rate = finding.explanation.rate.unwrap_or_default();
-        let mut spec = KeptTest::of_run(&run, &[])?.spec(None)?;
+        let mut spec = KeptTest::of_run(&Run::read(&run)?, &[])?.spec(None)?;
         spec.seed = spec.seed.map(|seed| seed.wrapping_add(1 + u64::from(rate.runs)));
         let oracle = &Oracle {
             wanted: vec![finding.signature().in_any_workload()],

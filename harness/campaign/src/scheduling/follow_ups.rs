@@ -8,8 +8,9 @@ use std::time::{Duration, Instant};
 
 use platform::output;
 use runner::failure::{Evidence, START, Signature};
+use runner::run::Run;
+use runner::run::RunSpec;
 use runner::run::records::own_files;
-use runner::run::{RunSpec, detection};
 
 use super::PlannedRun;
 use super::read_outcome::read_smaller_run;
@@ -283,10 +284,13 @@ impl FollowUps {
                 continue;
             }
             let start = self.root.join(finding.smallest.run.folder.as_deref().unwrap_or_default());
-            let failure = detection::find(&start, &finding.signature().in_any_workload());
+            let run = Run::read(&start).ok();
+            let failure = run
+                .as_ref()
+                .and_then(|it| Some((it, it.find(&finding.signature().in_any_workload())?)));
             let space = self.spaces.get(finding.profile.system.as_str());
             let explanation = explanation.clone();
-            match failure.and_then(|failure| Isolation::new(&start, &failure, space?).ok()) {
+            match failure.and_then(|(run, failure)| Isolation::new(run, failure, space?).ok()) {
                 Some(mut isolation) => {
                     isolation.count_fault_free(&self.fault_free, &recorder.campaign.accepted);
                     let failure = finding.signature().clone();

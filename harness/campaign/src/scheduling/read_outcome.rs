@@ -1,4 +1,4 @@
-//! Reads the files of a finished run, once, into a [`RunOutcome`].
+//! Sums up a finished run in a [`RunOutcome`], which outlives the files of the run.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -7,14 +7,16 @@ use std::time::Duration;
 use record::{EVENT, FaultRecord};
 use report::assertions::Assertions;
 use report::results::{ADAPTER_FILE, LIMITS};
-use report::{disk_losses, recorded_run, terminal};
+use report::{disk_losses, terminal};
 use runner::failure::{
-    CRASH, Evidence, Failure, FaultEffects, HARNESS, START, Signature, USAGE, is_limit, title,
+    CRASH, Evidence, Failure, FaultEffects, HARNESS, START, Signature, USAGE, is_limit,
 };
+use runner::run::Run;
 use runner::run::command_line::scenario_command;
 use runner::run::simulation::repetition;
+use runner::run::story::Story;
 use runner::run::{RunSpec, combined, detection};
-use workloads::checker::{Verdict, checker};
+use workloads::checker::Verdict;
 
 use super::{RequiredFaults, RunPlan};
 use crate::acceptance::known;
@@ -41,11 +43,11 @@ pub(crate) struct FinishedRun<'a> {
 /// The outcome of a run of the campaign in the folder `root`.
 pub(crate) fn read_outcome(root: &Path, plan: RunPlan, run: &FinishedRun<'_>) -> RunOutcome {
     let folder = run.child.folder.as_deref();
-    let faults = folder.and_then(|it| recorded_run::faults(it).ok()).unwrap_or_default();
-    let evidence = evidence(run, &plan.required_faults, &faults);
+    let recorded = run.child.recorded.as_ref();
+    let evidence = evidence(run, &plan.required_faults, recorded.map_or(&[], |it| &it.faults));
     let mut observations = plan.expected;
-    if let Some(folder) = folder.filter(|_| !plan.purpose.is_follow_up()) {
-        observations.add(&read_observations(folder));
+    if let Some(recorded) = recorded.filter(|_| !plan.purpose.is_follow_up()) {
+        observations.add(&read_observations(recorded));
     }
     if plan.purpose == RunPurpose::Preflight {
         // A preflight run waives what would take long, and the user has not asked for that.
@@ -58,7 +60,7 @@ pub(crate) fn read_outcome(root: &Path, plan: RunPlan, run: &FinishedRun<'_>) ->
         seed: run.spec.seed.unwrap_or_default(),
         is_simulated: run.spec.is_simulated(),
         was_cut_short: run.was_cut_short,
-        failures: read_failures(folder, &evidence, &plan.purpose),
+        failures: read_failures(recorded, &evidence, &plan.purpose),
         observations,
         folder: folder.and_then(|folder| relative(root, folder)),
         error: if has_error { run.error.to_owned() } else { String::new() },
@@ -77,8 +79,7 @@ pub(crate) fn read_outcome(root: &Path, plan: RunPlan, run: &FinishedRun<'_>) ->
         // A fresh checkout lacks the campaign's folder, and so any scenario file in it.
         let is_portable = run.spec.scenario.as_ref().is_none_or(|file| !file.starts_with(root));
         let of_options = is_portable.then(|| record::program::portable(&own_command()));
-        let of_scenario =
-            folder.and_then(|folder| portable_scenario_command(folder, &primary.signature));
+        let of_scenario = recorded.and_then(|it| portable_scenario_command(it, &primary.signature));
         outcome.portable_command =
             of_options.into_iter().chain(of_scenario).min_by_key(String::len).unwrap_or_default();
         outcome.generated = plan.generated.map(Box::new);
@@ -96,31 +97,25 @@ pub(super) fn read_smaller_run(
     folder: &Path,
     wanted: &Signature,
 ) -> Option<RunOutcome> {
-    let failure = detection::find(folder, &wanted.in_any_workload())?;
     let below_root = relative(root, &folder.canonicalize().ok()?)?;
-    let folder = root.join(&below_root);
+    let run = Run::read(&root.join(&below_root)).ok()?;
+    let failure = run.find(&wanted.in_any_workload())?;
     Some(RunOutcome {
         id: RunId::random(),
-        seed: recorded_run::info(&folder).map_or(0, |info| info.seed),
-        is_simulated: repetition::read_simulation_end(&folder).is_some(),
-        failures: vec![describe(
-            &folder,
-            &failure,
-            &recorded_run::faults(&folder).unwrap_or_default(),
-        )],
-        command: scenario_command(&folder),
-        evidence: detection::evidence::of_run(&folder).unwrap_or_default(),
-        portable_command: portable_scenario_command(&folder, &failure.signature)
-            .unwrap_or_default(),
+        seed: run.info.seed,
+        is_simulated: run.is_simulated(),
+        failures: vec![describe(&Story::new(&run, failure))],
+        command: scenario_command(run.folder()),
+        evidence: detection::evidence::of(&run),
+        portable_command: portable_scenario_command(&run, &failure.signature).unwrap_or_default(),
         folder: Some(below_root),
         ..RunOutcome::default()
     })
 }
 
 fn evidence(run: &FinishedRun<'_>, required: &RequiredFaults, faults: &[FaultRecord]) -> Evidence {
-    let has_crashed_at = |event: &str| {
-        faults.iter().any(|it| it.parameters[EVENT] == event && it.installed_time.is_some())
-    };
+    let has_crashed_at =
+        |event: &str| faults.iter().any(|it| it.parameters[EVENT] == event && it.was_injected());
     let effects = match required {
         RequiredFaults::None => FaultEffects::Optional,
         RequiredFaults::CrashAt(event) if has_crashed_at(event) => FaultEffects::Optional,
@@ -140,7 +135,7 @@ fn evidence(run: &FinishedRun<'_>, required: &RequiredFaults, faults: &[FaultRec
 
 /// Describes the failures of `evidence`, and numbers their groups.
 pub(crate) fn read_failures(
-    folder: Option<&Path>,
+    run: Option<&Run>,
     evidence: &Evidence,
     purpose: &RunPurpose,
 ) -> Vec<RunFailure> {
@@ -151,9 +146,7 @@ pub(crate) fn read_failures(
         RunPurpose::RealWorldCheck(_) => !is_limit(&it.check),
         _ => true,
     };
-    let Some(folder) = folder.filter(|_| !evidence.failures.is_empty()) else { return Vec::new() };
-    let recorded = detection::read(folder);
-    let faults = &recorded_run::faults(folder).unwrap_or_default();
+    let recorded = run.filter(|_| !evidence.failures.is_empty()).map_or(&[][..], Run::failures);
     let failures = evidence.failures.iter().filter(is_defect).map(|signature| {
         let same = recorded.iter().find(|it| it.signature == *signature).cloned();
         same.unwrap_or_else(|| Failure::new(signature.clone(), None, signature.to_string()))
@@ -164,83 +157,67 @@ pub(crate) fn read_failures(
         // The same failure in two workloads of the run is one defect.
         let number =
             groups.iter().position(|it| it.lead.signature.resembles(&group.lead.signature));
-        let described =
-            [&group.lead].into_iter().chain(&group.others).map(|it| describe(folder, it, faults));
+        let described = [&group.lead].into_iter().chain(&group.others).map(|it| match run {
+            Some(run) => describe(&Story::new(run, it)),
+            None => RunFailure::of(it.signature.clone()),
+        });
         all.extend(described.map(|it| RunFailure { group: number.unwrap_or(groups.len()), ..it }));
     }
     all.sort_by_key(|failure| failure.group);
     all
 }
 
-fn describe(folder: &Path, failure: &Failure, faults: &[FaultRecord]) -> RunFailure {
+fn describe(story: &Story<'_>) -> RunFailure {
+    let Story { run, failure, .. } = *story;
     let check = &failure.signature.check;
-    let can_stop_early =
-        failure.signature.workload.is_some() && repetition::read_simulation_end(folder).is_some();
-    let end = failure.span.as_ref().filter(|_| can_stop_early).map(|span| span.end);
-    let until = failure.span.as_ref().map_or(u64::MAX, |span| span.end);
-    let before = faults.iter().filter(|it| it.installed_time.is_some_and(|time| time <= until));
+    let can_stop_early = failure.signature.workload.is_some() && run.is_simulated();
+    let end = failure.span.exact().filter(|_| can_stop_early).map(|span| span.end);
     // Wrong data may come from any node's disk, but a node crashes because of its own.
     let node = failure.node.filter(|_| check == CRASH).map(|node| node.to_string());
-    let lost_files = disk_losses::lost_paths(&Vec::from_iter(before.cloned()), node.as_deref());
+    let faults = Vec::from_iter(story.faults.iter().copied().cloned());
+    let lost_files = disk_losses::lost_paths(&faults, node.as_deref());
+    let stack = failure.stack().filter(|_| failure.signature.is_silent_crash());
     RunFailure {
-        known_as: known::matching(folder, &failure.signature, &lost_files),
+        known_as: known::matching(run, &failure.signature, &lost_files),
         lost_files,
-        function: failure
-            .stack
-            .as_ref()
-            .filter(|_| failure.signature.is_silent_crash())
-            .and_then(|it| it.function.clone()),
-        title: title::of(failure, faults),
+        function: stack.and_then(|it| it.function.clone()),
+        title: story.title(),
+        faults: Some(story.fault_kinds()),
         summary: failure.sentence().to_owned(),
-        guarantee: guarantee(folder, check).to_owned(),
+        guarantee: story.guarantee().to_owned(),
         operations: failure.operations().iter().map(terminal::operation_line).collect(),
         explanation: failure.explanation().to_vec(),
-        refused_calls: repetition::suspect_calls(folder, check),
-        is_endless: failure.is_endless,
+        refused_calls: repetition::suspect_calls(run.folder(), check),
+        is_endless: failure.is_endless(),
         visible_at: end.map(|nanoseconds| Duration::from_millis(nanoseconds.div_ceil(1_000_000))),
         ..RunFailure::of(failure.signature.clone())
     }
 }
 
-/// The guarantee that a failure of `check` violates, in the run in `folder`.
-fn guarantee(folder: &Path, check: &str) -> &'static str {
-    if let Some(row) = report::checklist::row(check) {
-        return row.guarantee;
-    }
-    let expected = ::check::promise::expectations_of_run(folder).unwrap_or_default();
-    let expected = expected.iter().find(|expected| expected.property == check);
-    let checker = expected.and_then(|it| checker(it.model, Some(it.property)));
-    checker.map_or("The model of the workload explains every result.", |checker| checker.about)
-}
-
-fn read_observations(folder: &Path) -> Observations {
-    let waived = recorded_run::info(folder).ok().map(|info| info.options["waive"].clone());
-    let waived = waived.iter().flat_map(|names| names.as_str()).flat_map(|names| names.split(','));
+fn read_observations(run: &Run) -> Observations {
+    let waived = run.info.options["waive"].as_str().into_iter().flat_map(|names| names.split(','));
     Observations {
-        assertions: AssertionCounts::of_run(&Assertions::read(folder)),
-        test_commands: TestCommands::of_run(folder),
-        checked_limits: checked_limits(folder),
+        assertions: AssertionCounts::of_run(&Assertions::read(run.folder())),
+        test_commands: TestCommands::of_run(run.folder()),
+        checked_limits: checked_limits(run),
         waived: waived.map(str::to_owned).collect(),
-        refused_calls: repetition::refused_calls(folder),
+        refused_calls: repetition::refused_calls(run.folder()),
         has_own_load: false,
     }
 }
 
-/// For each limit in the adapter file, whether the run in `folder` has decided it.
-fn checked_limits(folder: &Path) -> BTreeMap<String, bool> {
-    let Ok(info) = recorded_run::info(folder) else { return BTreeMap::new() };
-    let Some(limits) = info.options[ADAPTER_FILE][LIMITS].as_array() else {
-        return BTreeMap::new();
-    };
-    let checks = recorded_run::results(folder).map(|it| it.checks).unwrap_or_default();
-    let decided = Vec::from_iter(checks.iter().filter(|it| it.verdict != Verdict::Unknown));
+/// For each limit in the adapter file, whether `run` has decided it.
+fn checked_limits(run: &Run) -> BTreeMap<String, bool> {
+    let limits = run.info.options[ADAPTER_FILE][LIMITS].as_array().into_iter().flatten();
+    let checks = run.results.iter().flat_map(|results| &results.checks);
+    let decided = Vec::from_iter(checks.filter(|it| it.verdict != Verdict::Unknown));
     let has_check =
         |limit: &str| decided.iter().any(|it| it.name.strip_prefix("limit ") == Some(limit));
-    limits.iter().filter_map(|it| it.as_str()).map(|it| (it.to_owned(), has_check(it))).collect()
+    limits.filter_map(|it| it.as_str()).map(|it| (it.to_owned(), has_check(it))).collect()
 }
 
-fn portable_scenario_command(folder: &Path, failure: &Signature) -> Option<String> {
-    let test = KeptTest::of_run(folder, std::slice::from_ref(failure)).ok()?;
+fn portable_scenario_command(run: &Run, failure: &Signature) -> Option<String> {
+    let test = KeptTest::of_run(run, std::slice::from_ref(failure)).ok()?;
     Some(portable_command::of_scenario(test.scenario))
 }
 
@@ -254,15 +231,17 @@ mod tests {
         let mut info = report::fixtures::run(&[]);
         info.options[ADAPTER_FILE][LIMITS] = ["failover under 5s"].into();
         report::files::write_run(folder.path(), &info).unwrap();
-        assert_eq!(checked_limits(folder.path()), [("failover under 5s".to_owned(), false)].into());
+        assert_eq!(
+            checked_limits(&Run::read(folder.path()).unwrap()),
+            [("failover under 5s".to_owned(), false)].into()
+        );
     }
 
     #[test]
     fn one_defect_with_several_messages_is_one_group() {
         let groups = |failures: &[&str]| {
             let evidence = Evidence::example(&["kill"], failures);
-            let failures =
-                read_failures(Some("/nowhere".as_ref()), &evidence, &RunPurpose::Generated);
+            let failures = read_failures(None, &evidence, &RunPurpose::Generated);
             Vec::from_iter(failures.iter().map(|failure| failure.group))
         };
         let [one, similar, other] = ["missing user xq", "missing user zv", "sum is wrong"]

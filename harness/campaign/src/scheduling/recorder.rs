@@ -4,6 +4,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
 
+use runner::run::Run;
+
 use crate::evaluation::{Campaign, CampaignFacts, CiJob, Evaluation, RunStatus};
 use crate::executor::node_data::{self, RUNS_WITH_NODE_DATA};
 use crate::grouping::{Finding, Occurrence};
@@ -58,7 +60,11 @@ impl Recorder {
     }
 
     /// Appends a run to the journal. The returned outcome has a folder only if the files are worth keeping.
-    pub(super) fn record(&mut self, mut outcome: RunOutcome) -> (Arc<RunOutcome>, RunStatus) {
+    pub(super) fn record(
+        &mut self,
+        mut outcome: RunOutcome,
+        run: Option<&Run>,
+    ) -> (Arc<RunOutcome>, RunStatus) {
         if let Some(counted) = &mut self.clock {
             self.campaign.seconds +=
                 std::mem::replace(counted, Instant::now()).elapsed().as_secs_f64();
@@ -68,11 +74,13 @@ impl Recorder {
         let occurrences = Occurrence::all_of(&outcome, &self.campaign.accepted);
         let status = RunStatus::of_run(&outcome.evidence, &occurrences);
         let is_test = matches!(outcome.purpose, RunPurpose::Case(_) | RunPurpose::Generated);
-        let folder = outcome
-            .folder
-            .as_ref()
-            .filter(|_| is_test && status == RunStatus::Valid && occurrences.is_empty());
-        folder.iter().for_each(|folder| self.campaign.usual_lines.add_run(&self.root.join(folder)));
+        if let Some(run) = run
+            && is_test
+            && status == RunStatus::Valid
+            && occurrences.is_empty()
+        {
+            self.campaign.usual_lines.add_run(run);
+        }
 
         let shows_something_new = occurrences.iter().any(|it| self.shows_something_new(it));
         let needs_reading =
@@ -201,8 +209,9 @@ mod tests {
     #[test]
     fn only_the_first_runs_and_runs_with_something_new_keep_their_files() {
         let mut recorder = Recorder::new("/nowhere".as_ref(), Campaign::default());
-        let mut keeps =
-            |fault, failures| recorder.record(outcome("a", &[fault], failures)).0.folder.is_some();
+        let mut keeps = |fault, failures| {
+            recorder.record(outcome("a", &[fault], failures), None).0.folder.is_some()
+        };
         assert_eq!([(); 4].map(|()| keeps("kill", &[LOST])), [true, true, true, false]);
         assert!(keeps("kill", &[LOST, LOW]) && !keeps("kill", &[LOST, LOW]));
         assert!(keeps("pause", &[LOST]) && keeps("kill", &[LOW]) && !keeps("kill", &[]));

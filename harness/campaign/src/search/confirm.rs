@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use platform::output;
-use report::recorded_run::RecordedRun;
 use runner::failure::is_limit;
 use runner::run::RunSpec;
 use runner::run::prepare::subject::Subject;
@@ -162,18 +161,18 @@ impl Confirmer<'_> {
             }
             answer => answer,
         };
-        if let Some((started, folder)) = started.zip(run.folder.as_ref())
-            && let Ok(read) = RecordedRun::read(folder)
+        if let Some((started, recorded)) = started.zip(run.recorded.as_ref())
+            && let Ok(read) = recorded.recorded()
         {
             self.corpus.learn_switches(
                 &started,
-                &read,
+                read,
                 &self.search.plan.space,
                 &[],
                 Vec::new(),
                 false,
             );
-            let observed = observation::observed(folder).ok();
+            let observed = observation::observed(recorded.folder()).ok();
             self.corpus.learn_faults(
                 &started,
                 &read,

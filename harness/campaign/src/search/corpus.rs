@@ -254,7 +254,7 @@ impl Corpus {
 /// The fault that has most likely caused a failure: the last one of the strongest class in the episode before
 /// the failure.
 fn likely_trigger(failure: &Failure, begun: &[BegunStep]) -> Option<Switch> {
-    let end = failure.span.as_ref().map_or(Duration::MAX, |span| Duration::from_nanos(span.end));
+    let end = failure.span.exact().map_or(Duration::MAX, |span| Duration::from_nanos(span.end));
     let before = || begun.iter().filter(|it| it.time <= end);
     let last = before().max_by_key(|it| it.time)?;
     let episode = before().filter(|it| it.time + it.step.length + EPISODE_GAP > last.time);

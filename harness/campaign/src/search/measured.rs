@@ -114,7 +114,7 @@ fn saturated_rate(events: &[Event]) -> Option<f64> {
 impl Measured {
     pub(super) fn add_start(&mut self, run: &ChildRun, spec: &RunSpec) {
         if spec.is_simulated() {
-            if let Some(serving) = run.results.as_ref().and_then(|results| results.facts.began_at) {
+            if let Some(serving) = run.results().and_then(|results| results.facts.began_at) {
                 self.simulated_starts.add(serving.saturating_sub(tracer::WALL_START) as f64 / 1e9);
             }
         } else if let Some(start) = run.start_of_cluster() {

@@ -183,8 +183,8 @@ struct Attempt {
 impl Attempt {
     fn new(command: String, slot: PathBuf, run: &ChildRun) -> Attempt {
         let evidence = run.evidence_of_history(FaultEffects::Optional);
-        let is_made = run.results.is_some() && run.exit != Exit::HarnessFailure;
-        let results = run.results.as_ref();
+        let is_made = run.results().is_some() && run.exit != Exit::HarnessFailure;
+        let results = run.results();
         let mut operations = results.iter().flat_map(|results| &results.operations);
         let has_success = operations.any(|counts| counts.ok > 0);
 
@@ -286,7 +286,7 @@ fn attempt(
     }
     if attempt.evidence.exit() == Exit::Valid {
         run.remove();
-    } else if attempt.found.is_empty() && run.results.is_some() {
+    } else if attempt.found.is_empty() && run.results().is_some() {
         remove_note(&attempt.slot)?;
     }
     Ok(Some(attempt)

@@ -10,13 +10,13 @@ use platform::output;
 use report::assertions::Assertions;
 use report::exit_code::Exit;
 use report::node_log;
-use report::recorded_run::RecordedRun;
 use report::trace::{Row, Trace};
 use runner::failure::{SPIN, START};
+use runner::run::Run;
+use runner::run::World;
 use runner::run::records::own_files;
 use runner::run::simulation::repetition;
 use runner::run::spec::observation;
-use runner::run::{World, detection};
 
 use super::behaviour::coverage_states;
 use super::corpus::{REACHED, with_setup_of};
@@ -333,7 +333,7 @@ impl<'a> Hunt<'a> {
         {
             output::note("the harness fails in simulated runs, so all further runs are real");
         }
-        for counts in run.results.iter().flat_map(|results| &results.operations) {
+        for counts in run.results().iter().flat_map(|results| &results.operations) {
             self.state.operations += counts.invoked;
             self.state.succeeded += counts.ok;
         }
@@ -343,8 +343,8 @@ impl<'a> Hunt<'a> {
         if has_broken {
             status::clear();
             output::note(&format!("the run {} has no verdict: {}", record.case, record.summary));
-        } else if let Some(folder) = &run.folder {
-            self.learn_behaviour(folder, started, outcome);
+        } else if let Some(recorded) = &run.recorded {
+            self.learn_behaviour(recorded, started, outcome);
         }
         if self.errors_in_a_row == ERRORS_MAX {
             output::note(&format!(
@@ -353,11 +353,11 @@ impl<'a> Hunt<'a> {
         }
     }
 
-    fn learn_behaviour(&mut self, folder: &Path, started: &Started, outcome: &RunOutcome) {
+    fn learn_behaviour(&mut self, run: &Run, started: &Started, outcome: &RunOutcome) {
         let evidence = &outcome.evidence;
-        let Ok(read) = RecordedRun::read(folder) else { return };
+        let (folder, Ok(read)) = (run.folder(), run.recorded()) else { return };
         let state = &mut self.state;
-        let mut seen = coverage_states(folder, &read);
+        let mut seen = coverage_states(folder, read);
         seen.extend(
             evidence
                 .failures
@@ -371,7 +371,7 @@ impl<'a> Hunt<'a> {
         let has_failed_node = evidence.failures.iter().any(|failure| !failure.is_wrong_data());
         let further = state.corpus.learn_faults(
             started,
-            &read,
+            read,
             observed.as_ref(),
             &self.search.plan.space,
             has_failed_node,
@@ -386,8 +386,10 @@ impl<'a> Hunt<'a> {
         );
         let mut avoided = self.accepted.unaccepted_failures(evidence);
         avoided.extend(evidence.masking_failures().cloned());
-        let (recorded, accepted): (Vec<_>, Vec<_>) = detection::read(folder)
-            .into_iter()
+        let (recorded, accepted): (Vec<_>, Vec<_>) = run
+            .failures()
+            .iter()
+            .cloned()
             .partition(|failure| avoided.contains(&failure.signature));
         let tolerated = group_failures(accepted).into_iter().filter_map(|group| {
             let entry = self.accepted.entry_for(&group.lead.signature, evidence)?;
@@ -399,14 +401,13 @@ impl<'a> Hunt<'a> {
         let leads = Vec::from_iter(group_failures(recorded).into_iter().map(|group| group.lead));
         state.corpus.learn_switches(
             started,
-            &read,
+            read,
             &self.search.plan.space,
             &leads,
             tolerated.collect(),
             !installed.is_empty(),
         );
-        let new =
-            further + state.corpus.learn_behaviour(with_setup_of(&started.trial, &read), seen);
+        let new = further + state.corpus.learn_behaviour(with_setup_of(&started.trial, read), seen);
         state.novelties.extend((new > 0).then_some((outcome.ended_after, new)));
     }
 }

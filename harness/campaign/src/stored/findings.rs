@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use report::exit_code::{Exit, Tally};
 use runner::failure::{Evidence, FaultsAndSettings, Signature, Trigger};
+use runner::run::Run;
 use runner::run::{World, detection};
 use runner::scenario::{Rate, Symptom};
 use serde::{Deserialize, Serialize};
@@ -320,19 +321,24 @@ impl FindingJson {
                 form.matches_failure(seen) || seen.is_wrong_data() && form.check == seen.check
             })
         };
-        let run = root.join(&folder);
-        let groups = grouping::group_failures(detection::read(&run));
+        let run = Run::read(&root.join(&folder)).ok();
+        let groups =
+            grouping::group_failures(run.iter().flat_map(Run::failures).cloned().collect());
         let own =
             groups.iter().map(FailureGroup::signatures).find(|group| group.iter().any(is_own));
         self.lead = own.as_ref().unwrap_or(&forms).first().cloned().unwrap_or_default();
         // These releases partly guessed the trigger, and could shrink a run to another failure.
         self.needs = None;
-        let shows_failure =
-            |run: &String| detection::find(&root.join(run), &self.lead.in_any_workload()).is_some();
+        let shows_failure = |run: &String| {
+            Run::read(&root.join(run))
+                .is_ok_and(|it| it.find(&self.lead.in_any_workload()).is_some())
+        };
         if shows_failure(&folder) {
             self.shrunk.take_if(|shrunk| !shrunk.folder.iter().any(shows_failure));
         }
-        if let Some((own, run)) = own.zip(detection::evidence::of_run(&run).ok()) {
+        if let Some((own, run)) =
+            own.zip(run.and_then(|it| detection::evidence::of_finished(&it).ok()))
+        {
             self.occurrences = vec![OccurrenceJson {
                 run,
                 own,

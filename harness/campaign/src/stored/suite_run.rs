@@ -6,6 +6,7 @@ use report::exit_code::Exit;
 use runner::failure::{
     Evidence, HARNESS, InconclusiveCheck, InconclusiveKind, RECOVERY, Signature, USAGE,
 };
+use runner::run::Run;
 use serde::Deserialize;
 
 use crate::acceptance::{EntryReport, Label};
@@ -47,7 +48,7 @@ pub(crate) fn campaign_of_runs(record: &Record, root: &Path) -> Campaign {
         let evidence = evidence_of(run);
         let purpose = RunPurpose::Case(run.case.clone());
         let folder = root.join(run.folder.as_deref().unwrap_or_default());
-        let mut failures = read_failures(Some(&folder), &evidence, &purpose);
+        let mut failures = read_failures(Run::read(&folder).ok().as_ref(), &evidence, &purpose);
         if run.evidence.is_none() {
             let plain = |it: RunFailure| RunFailure {
                 title: String::new(),

@@ -174,7 +174,7 @@ impl LastGood {
 
 fn reason(run: &ChildRun) -> String {
     const LINES: usize = 3;
-    run.results.as_ref().map_or_else(|| run.stderr_tail(LINES), |results| results.summary.clone())
+    run.results().map_or_else(|| run.stderr_tail(LINES), |results| results.summary.clone())
 }
 
 /// For each fault-free case of a suite run, whether the case passed: some run was valid or had only accepted failures,

@@ -32,6 +32,7 @@ use report::checklist::{self as checks, AGREEMENT, CLUSTER, TERMS};
 use report::exit_code::{Exit, Tally};
 use report::recorded_run::DISK_WAS_TOO_FULL;
 use report::words;
+use runner::run::Run;
 use runner::run::RunSpec;
 use runner::run::phases::control::Observed;
 use runner::run::prepare::resolved::ResolvedRun;
@@ -173,7 +174,12 @@ fn was_disk_too_full(folder: &Path) -> bool {
     let mut runs = subfolders(folder).into_iter().flat_map(|group| subfolders(&group));
     folder.join(DISK_WAS_TOO_FULL).exists()
         || !disk_space::has_room_for(folder, 0)
-        || runs.any(|run| disk_space::was_refused_space(&run))
+        || runs.any(|run| {
+            disk_space::was_refused_space(
+                &run,
+                &Run::read(&run).map(|it| it.faults).unwrap_or_default(),
+            )
+        })
 }
 
 fn check_version(

@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use record::FaultOutcome;
-use report::recorded_run::{self, ReadRunError, RecordedRun};
 use report::results::{RoleSample, election_times};
 use report::words;
+use runner::run::Run;
 use serde::Serialize;
 use workloads::checker::Check;
 
@@ -32,20 +32,20 @@ impl Effect {
         root: &Path,
         folder: &str,
         exit_code: i32,
-    ) -> Result<Option<Effect>, ReadRunError> {
-        let run = RecordedRun::read(&root.join(folder))?;
-        let results = recorded_run::results(&root.join(folder))?;
+    ) -> anyhow::Result<Option<Effect>> {
+        let run = Run::read(&root.join(folder))?;
+        let results = run.checked()?;
         let fault = run.faults.iter().find(|fault| fault.outcome == FaultOutcome::Installed);
         let times = fault.and_then(|fault| fault.until_healed().map(|it| (it.start, it.end)));
         let Some((from, to)) = times else { return Ok(None) };
-        let metrics = recorded_run::metrics(&root.join(folder))?.unwrap_or_default();
+        let metrics = run.metrics.clone().unwrap_or_default();
         let Some(outage) = metrics.faults.iter().find_map(|fault| fault.write_outage) else {
             return Ok(None);
         };
         Ok(Some(Effect {
             folder: folder.to_owned(),
             without_service: outage.time,
-            leader_changes: leader_changes(&run.facts.roles, from, to),
+            leader_changes: leader_changes(run.roles(), from, to),
             lost: results.checks.iter().filter_map(lost).reduce(u64::saturating_add),
             exit_code,
         }))

@@ -124,10 +124,8 @@ impl RowRecord {
     }
 
     pub(super) fn add(&mut self, EndedJob { run, record, .. }: EndedJob) {
-        let shown = run
-            .results
-            .as_ref()
-            .and_then(|results| shown(&self.row, &results.checks, self.runs.len()));
+        let shown =
+            run.results().and_then(|results| shown(&self.row, &results.checks, self.runs.len()));
         self.outcomes.push(run.evidence_of_history(FaultEffects::Required).exit());
         self.runs.push(record);
         self.shown = self.shown.take().or(shown);

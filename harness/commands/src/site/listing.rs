@@ -9,9 +9,9 @@ use report::exit_code::Exit;
 use report::metrics::Metrics;
 use report::recorded_run;
 use report::results::RunInfo;
-use runner::failure::title;
-use runner::run::detection;
+use runner::run::Run;
 use runner::run::records::find_runs::find_runs;
+use runner::run::story::Story;
 use serde::Deserialize;
 
 /// A row of the list.
@@ -54,9 +54,10 @@ impl Listed {
         run.exit = Some(Exit::from_code(exit_code));
         run.metrics = metrics.as_ref().map(KeyMetrics::of).unwrap_or_default();
         if run.exit != Some(Exit::Valid) {
-            let faults = recorded_run::faults(folder).unwrap_or_default();
-            let failures = detection::read(folder).into_iter().filter(|it| it.caused_by.is_empty());
-            run.found.extend(failures.map(|failure| title::of(&failure, &faults)));
+            if let Ok(failed) = Run::read(folder) {
+                let failures = failed.failures().iter().filter(|it| it.caused_by.is_empty());
+                run.found.extend(failures.map(|failure| Story::new(&failed, failure).title()));
+            }
             run.found.dedup();
             run.found.extend(run.found.is_empty().then_some(summary));
         }

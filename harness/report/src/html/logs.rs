@@ -3,9 +3,11 @@
 use std::collections::BTreeSet;
 
 use maud::{Markup, html};
+use workloads::checker::{CounterexampleOperation, Verdict};
 
 use crate::html::fault_lanes::FaultLanes;
 use crate::html::plot::{Frame, Size, px};
+use crate::html::violation::Violation;
 use crate::html::{ReportInput, ShownFailure, roles};
 use crate::node_log::{Level, Moment};
 use crate::results::Results;
@@ -21,19 +23,16 @@ const STOPPING_SHARE: u64 = 20;
 /// The moments of a failure that have a row in the table of log lines.
 #[derive(Debug, Clone, Copy)]
 pub struct FailureTimes {
-    /// The end of the counterexample, or the time of the crash.
+    /// The moment of the failure.
     pub shown: Option<u64>,
-    /// The time from which a lost write stayed missing. The final reads that prove the loss come much later.
-    pub first_missed: Option<u64>,
     /// For a failed recovery, which has no moment of its own: the heal of the last fault, or else its start.
     pub last_fault: Option<u64>,
 }
 
 impl FailureTimes {
     fn all(self) -> impl Iterator<Item = (u64, &'static str)> {
-        let missed = self.first_missed.map(|time| (time, " (a write stays missing from then on)"));
         let last_fault = self.last_fault.map(|time| (time, " (the run's last fault)"));
-        [missed, self.shown.map(|time| (time, "")), last_fault].into_iter().flatten()
+        [self.shown.map(|time| (time, "")), last_fault].into_iter().flatten()
     }
 
     /// Links to those rows in the report at the address `report`, which is empty on that page itself.
@@ -65,6 +64,21 @@ pub(crate) fn moments(results: &Results, failures: &[ShownFailure]) -> Vec<Momen
         })
     });
     let mut all = Vec::from_iter(of_failures);
+    let invalid = results.checks.iter().filter(|check| check.verdict == Verdict::Invalid);
+    let invalid = Vec::from_iter(invalid.map(shown::check));
+    let examples = Vec::from_iter(failures.iter().map(ShownFailure::operations));
+    for violation in Violation::all(&invalid, None) {
+        let is_same = |example: &&[CounterexampleOperation]| {
+            example
+                .iter()
+                .map(|it| it.invoke_index)
+                .eq(violation.operations().iter().map(|it| it.invoke_index))
+        };
+        if let Some(span) = violation.span().filter(|_| !examples.iter().any(is_same)) {
+            let text = "The end of a further counterexample".to_owned();
+            all.push(Moment { time: span.end, is_failure: true, text });
+        }
+    }
     let mut windows = Vec::from_iter(&results.fault_windows);
     windows.sort_by_key(|window| window.start.abs_diff(all.first().map_or(0, |it| it.time)));
     for window in windows.into_iter().take(FAULTS_MAX) {

@@ -84,11 +84,13 @@ pub fn picture(check: &Check, faults: &[FaultWindow]) -> Markup {
     of_anomaly.or_else(of_example).unwrap_or_default()
 }
 
-/// An entry of a run's `failures.json`. The report of the run and the page of its finding show the same one.
+/// The story of one failure, as far as the report of its run shows it.
 #[derive(Debug, Clone)]
 pub struct ShownFailure {
     /// For example `Lost write after a power loss`.
     pub title: String,
+    /// A sentence about the moment of the failure and the faults that were active then.
+    pub circumstances: Option<String>,
     pub times: FailureTimes,
     /// Whether it has followed from a crash.
     pub is_consequence: bool,

@@ -9,7 +9,7 @@ use workloads::moments;
 use crate::html::evidence::render_prose;
 use crate::html::operation_table::operation_table;
 use crate::html::plot::Size;
-use crate::html::{ShownFailure, anomaly, counterexample, lanes};
+use crate::html::{FailureTimes, ShownFailure, anomaly, counterexample, lanes};
 use crate::numbers::FaultWindow;
 use crate::words;
 
@@ -31,6 +31,8 @@ pub(super) struct Violation<'a> {
     position: usize,
     /// The failure of a run whose example this is.
     failure: Option<&'a ShownFailure>,
+    /// Whether the page has the logs of the nodes.
+    has_logs: bool,
 }
 
 /// What the verifier says about a counterexample.
@@ -64,7 +66,7 @@ impl<'a> Violation<'a> {
             for proof in
                 check.anomalies.iter().map(Proof::Anomaly).chain(others.map(Proof::Counterexample))
             {
-                all.push(Violation { check, proof, faults, position: all.len(), failure: None });
+                all.push(Violation { check, proof, faults, position: all.len(), failure: None, has_logs: false });
             }
         }
         all
@@ -91,7 +93,7 @@ impl<'a> Violation<'a> {
         };
         let shown = Vec::from_iter(all.iter().map(identity));
         all.extend(of(checks).into_iter().filter(|it| !shown.contains(&identity(it))));
-        (0..).zip(all).map(|(position, it)| Violation { position, ..it }).collect()
+        (0..).zip(all).map(|(position, it)| Violation { position, has_logs: true, ..it }).collect()
     }
 
     pub(super) fn operations(&self) -> &'a [CounterexampleOperation] {
@@ -139,7 +141,16 @@ impl<'a> Violation<'a> {
                     }
                 },
             }
-            @if let Some(failure) = self.failure { p { (failure.times.links("")) } }
+            @match (self.failure, self.span()) {
+                (Some(failure), _) => p {
+                    @if let Some(sentence) = &failure.circumstances { (render_prose(sentence)) " " }
+                    (failure.times.links(""))
+                },
+                (None, Some(span)) if self.has_logs => p {
+                    (FailureTimes { shown: Some(span.end), last_fault: None }.links(""))
+                },
+                _ => {},
+            }
         }
     }
 

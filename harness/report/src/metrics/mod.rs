@@ -131,10 +131,10 @@ pub struct Measurement<'a> {
 /// The recorded data from which metrics are made.
 #[derive(Debug, Clone, Copy)]
 pub struct Recording<'a> {
-    pub(crate) run: &'a RunInfo,
-    pub(crate) facts: &'a RunFacts,
-    pub(crate) events: &'a [Event],
-    pub(crate) faults: &'a [FaultRecord],
+    pub run: &'a RunInfo,
+    pub facts: &'a RunFacts,
+    pub events: &'a [Event],
+    pub faults: &'a [FaultRecord],
 }
 
 impl<'a> Recording<'a> {

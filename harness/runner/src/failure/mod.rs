@@ -1,33 +1,37 @@
 //! The types that describe what went wrong in a run. Pure: `run::detection` creates these values
-//! from the files of a run, and grouping, acceptance and the explanations work on them.
+//! from a run, `run::story` tells them, and grouping, acceptance and the explanations work on them.
 //!
 //! | file | content |
 //! |---|---|
 //! | `mod.rs` | [`Failure`]: a signature with its node, time and counterexample; names of checks |
+//! | `kind.rs` | [`Kind`]: what only crashes, anomalies and so on have; [`Span`]: the time of a failure |
 //! | `signature.rs` | [`Signature`]: identifies a failure across runs |
 //! | `evidence.rs` | [`Evidence`]: the signatures, inconclusive checks and conditions of one run |
 //! | `faults_and_settings.rs` | [`FaultsAndSettings`]: what a run had, or what a failure needs |
 //! | `trigger.rs` | [`Trigger`]: the conditions that experiments have shown a failure to need |
-//! | `title.rs` | the title of a failure in reports |
+//! | `title.rs` | the words for a failure in its title |
+//! | `stored.rs` | the form of a failure in files |
 
 mod evidence;
 mod faults_and_settings;
+mod kind;
 mod signature;
+mod stored;
 pub mod title;
 mod trigger;
 
 use std::ops::Range;
 
-use record::{FaultRecord, NodeId};
-use report::html::FailureTimes;
+use record::NodeId;
 use serde::{Deserialize, Serialize};
 use systems::ClientFailure;
-use workloads::checker::{Check, CounterexampleOperation, Verdict};
+use workloads::checker::{Check, CounterexampleOperation, Verdict, kinds};
 
 pub use self::evidence::{
     EarlyFailure, Evidence, FaultEffects, InconclusiveCheck, InconclusiveKind, RunConditions,
 };
 pub use self::faults_and_settings::FaultsAndSettings;
+pub use self::kind::{Crash, Kind, LoggedLine, Span};
 pub use self::signature::{ANY, PANICKED, Signature, without_numbers};
 pub use self::trigger::Trigger;
 pub(crate) use report::checklist::ENDS;
@@ -69,143 +73,176 @@ pub fn is_limit(check: &str) -> bool {
 
 /// One thing that the system under test did wrong in a run, such as a crash or a stale read.
 #[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(from = "stored::StoredFailure", into = "stored::StoredFailure")]
 pub struct Failure {
     pub signature: Signature,
+    pub kind: Kind,
     /// The node that failed, or gave the wrong answer.
     pub node: Option<NodeId>,
     /// All nodes that had this failure, in the order of their failures as far as that is known. Empty if only
     /// `node` had it.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub all_nodes: Vec<NodeId>,
-    /// When the failure showed, in nanoseconds since the run began: the interval of the operations
-    /// that prove it, or the instant of a crash. The cause may lie outside of this interval.
-    pub span: Option<Range<u64>>,
+    pub span: Span,
     /// The result of the check that failed, reduced to the summary and the example of this one
     /// failure.
     pub check: Check,
-    /// For a crash: the offset in the node's log of the line that reports the crash.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub log_offset: Option<u64>,
-    /// For a crash after which its node stayed down: the signal or status with which the process ended.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub exit: Option<String>,
-    /// A time at which the history had already violated linearizability, just before a further
-    /// class of fault began. Shows that this class is not the cause, although the checker's
-    /// counterexample ends later.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub violated_by: Option<u64>,
-    /// The end of the first read that missed a lost or late write, in nanoseconds.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub first_sign: Option<u64>,
     /// The crashes from which this failure followed, such as the first panic of the same process. Empty
     /// for a failure that stands on its own. Only grouping uses this guess.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub caused_by: Vec<Signature>,
-    /// Whether this is the first crash logged by the node's last process in the run. The node's failed recovery then
-    /// follows from this crash.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_first_of_last_process: bool,
-    /// The stack of the thread that died of a signal, or that spun. It is no part of the signature, because some
-    /// runs with the same failure lack it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub stack: Option<stacks::Stack>,
-    /// For a spin: whether the loop went on while all other threads could run, so that the simulation is not its cause.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_endless: bool,
-    /// Whether the verifier has confirmed or refuted the counterexample. `None` if it could do neither.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub is_verified: Option<bool>,
 }
 
 impl Failure {
-    /// Creates a failure without a counterexample in the history, such as a crash.
+    /// Creates a failure without a counterexample in the history, and without a time.
     pub fn new(signature: Signature, node: Option<NodeId>, sentence: String) -> Failure {
-        let check = Check::new(&signature.check, Verdict::Invalid, sentence);
         Failure {
+            kind: Kind::of(&signature),
+            check: Check::new(&signature.check, Verdict::Invalid, sentence),
             signature,
             node,
             all_nodes: Vec::new(),
-            span: None,
-            check,
-            log_offset: None,
-            exit: None,
-            violated_by: None,
-            first_sign: None,
+            span: Span::UNKNOWN,
             caused_by: Vec::new(),
-            is_first_of_last_process: false,
-            stack: None,
-            is_endless: false,
-            is_verified: None,
         }
     }
 
-    /// Adds a later failure with the same signature. The result has causes only if both had some, and
-    /// shows a failure without a cause if there is one.
-    pub(crate) fn add_repetition(&mut self, other: Failure) {
-        let is_first_of_last_process =
-            self.is_first_of_last_process || other.is_first_of_last_process;
-        let mut nodes = self.nodes();
-        nodes.extend(other.nodes().into_iter().filter(|node| !self.nodes().contains(node)));
-        let exit = self.exit.clone().or_else(|| other.exit.clone());
-        let stack = self.stack.clone().or_else(|| other.stack.clone());
-        if other.caused_by.is_empty() && !self.caused_by.is_empty() {
-            *self = other;
-        } else if !self.caused_by.is_empty() {
-            self.caused_by.extend(other.caused_by);
-            self.caused_by.sort();
-            self.caused_by.dedup();
-        }
-        self.is_first_of_last_process = is_first_of_last_process;
-        self.exit = exit;
-        self.stack = stack;
-        self.all_nodes = if nodes.len() > 1 { nodes } else { Vec::new() };
-    }
-
-    /// Whether a process died of a crash signal, and neither its log nor a stack says where.
-    pub fn lacks_stack(&self) -> bool {
-        let mut ends = [&self.signature.ended, &self.exit].into_iter().flatten();
-        let is_crash_signal = |name: &String| {
-            let signal = name.parse::<nix::sys::signal::Signal>();
-            signal.is_ok_and(|signal| stacks::CRASH_SIGNALS.contains(&(signal as i32)))
-        };
-        [CRASH, START].contains(&self.signature.check.as_str())
-            && self.stack.is_none()
-            && self.signature.location.is_none()
-            && ends.any(is_crash_signal)
-    }
-
-    /// The nodes that had this failure.
-    pub fn nodes(&self) -> Vec<NodeId> {
-        if self.all_nodes.is_empty() { Vec::from_iter(self.node) } else { self.all_nodes.clone() }
-    }
-
-    /// The moments at which to read the nodes' logs, in a run with these `faults`.
-    pub fn times(&self, faults: &[FaultRecord]) -> FailureTimes {
-        let last_fault = faults.iter().filter_map(|it| it.healed_time.or(it.installed_time)).max();
-        let shown = self.span.as_ref().map(|span| span.end);
-        let is_missing = self.signature.is_loss() || self.signature.has_anomaly(&[REPLICA_BEHIND]);
-        FailureTimes {
-            shown,
-            first_missed: self.first_sign.filter(|it| is_missing && Some(*it) != shown),
-            last_fault: last_fault.filter(|_| shown.is_none() && self.signature.check == RECOVERY),
-        }
-    }
-
-    /// The signal or status with which the failed process ended, if it did.
-    pub fn exit_status(&self) -> Option<&String> {
-        self.exit.as_ref().or(self.signature.ended.as_ref())
+    /// Creates the failure that `node` has reported at this `offset` of its log.
+    pub fn logged(signature: Signature, node: NodeId, sentence: String, offset: u64) -> Failure {
+        let kind = Kind::Logged(LoggedLine { offset, is_first_of_last_process: false });
+        Failure { kind, ..Failure::new(signature, Some(node), sentence) }
     }
 
     /// Creates the failure that the first anomaly or counterexample of `check` shows.
     pub(crate) fn shown_by(signature: Signature, mut check: Check) -> Failure {
         check.anomalies.truncate(1);
         check.counterexamples.truncate(1);
-        let mut failure = Failure { check, ..Failure::new(signature, None, String::new()) };
-        failure.span =
-            CounterexampleOperation::span(failure.operations()).map(|(from, to)| from..to);
+        let of_operations = CounterexampleOperation::span(check.example_operations());
+        let span = of_operations.map(|(from, to)| from..to).or_else(|| check.span.clone());
+        let span = span.map_or(Span::UNKNOWN, Span::Exact);
+        let mut failure = Failure { check, span, ..Failure::new(signature, None, String::new()) };
         failure.node =
             failure.wrong_operation().and_then(|wrong| wrong.node.clone()?.try_into().ok());
         failure
+    }
+
+    /// This crash, as one after which its node was not started again.
+    pub fn stays_down(mut self) -> Failure {
+        if let Kind::Crash(crash) = &mut self.kind {
+            crash.stays_down = true;
+        }
+        self
+    }
+
+    /// This crash, as the reason why the cluster did not start.
+    pub(crate) fn at_first_start(self) -> Failure {
+        let (ended, stack) = (self.exit_status().cloned(), self.stack().cloned());
+        let signature = Signature { check: START.to_owned(), ended, ..self.signature };
+        Failure {
+            kind: Kind::NoStart { stack },
+            ..Failure::new(signature, self.node, self.check.summary)
+        }
+    }
+
+    /// Adds a later failure with the same signature. The example stays the first, unless only the later one stands
+    /// on its own, or only its process has died.
+    pub(crate) fn add_repetition(&mut self, mut other: Failure) {
+        let rank = |it: &Failure| (it.crash().is_none(), !it.caused_by.is_empty());
+        if rank(&other) < rank(self) {
+            std::mem::swap(self, &mut other);
+        }
+        let mut nodes = self.nodes();
+        // A node that only logged the error of another node's crash has not crashed.
+        if self.crash().is_some() == other.crash().is_some() {
+            nodes.extend(other.nodes().into_iter().filter(|node| !self.nodes().contains(node)));
+        }
+        self.all_nodes = if nodes.len() > 1 { nodes } else { Vec::new() };
+        if let (Kind::Crash(own), Some(later)) = (&mut self.kind, other.crash()) {
+            if later.stays_down && !own.stays_down {
+                (own.stays_down, own.exit) = (true, later.exit.clone());
+            }
+            own.stack = own.stack.take().or_else(|| later.stack.clone());
+        }
+        if let Some(line) = self.logged_line_mut() {
+            line.is_first_of_last_process |= other.is_first_of_last_process();
+        }
+        if other.caused_by.is_empty() {
+            self.caused_by.clear();
+        } else if !self.caused_by.is_empty() {
+            self.caused_by.extend(other.caused_by);
+            self.caused_by.sort();
+            self.caused_by.dedup();
+        }
+    }
+
+    pub fn crash(&self) -> Option<&Crash> {
+        if let Kind::Crash(crash) = &self.kind { Some(crash) } else { None }
+    }
+
+    /// The signal or status with which the failed process ended, if it did.
+    pub fn exit_status(&self) -> Option<&String> {
+        self.crash().map(|crash| &crash.exit).or(self.signature.ended.as_ref())
+    }
+
+    /// The signal or status of a crash after which the node stayed down.
+    pub fn final_exit(&self) -> Option<&String> {
+        self.crash().filter(|crash| crash.stays_down).map(|crash| &crash.exit)
+    }
+
+    /// The line of the node's log that reports this failure.
+    pub fn logged_line(&self) -> Option<LoggedLine> {
+        match &self.kind {
+            Kind::Logged(line) => Some(*line),
+            Kind::Crash(crash) => crash.last_words,
+            _ => None,
+        }
+    }
+
+    pub(crate) fn logged_line_mut(&mut self) -> Option<&mut LoggedLine> {
+        match &mut self.kind {
+            Kind::Logged(line) => Some(line),
+            Kind::Crash(crash) => crash.last_words.as_mut(),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn is_first_of_last_process(&self) -> bool {
+        self.logged_line().is_some_and(|line| line.is_first_of_last_process)
+    }
+
+    /// The stack of the thread that died of a signal, or that spun.
+    pub fn stack(&self) -> Option<&Stack> {
+        match &self.kind {
+            Kind::Crash(Crash { stack, .. })
+            | Kind::NoStart { stack }
+            | Kind::Spin { stack, .. } => stack.as_ref(),
+            _ => None,
+        }
+    }
+
+    /// See [`Kind::Spin`].
+    pub fn is_endless(&self) -> bool {
+        matches!(self.kind, Kind::Spin { is_endless: true, .. })
+    }
+
+    /// See [`Kind::Anomaly`].
+    pub fn is_verified(&self) -> Option<bool> {
+        if let Kind::Anomaly { is_verified } = self.kind { is_verified } else { None }
+    }
+
+    /// Whether a process died of a crash signal, and neither its log nor a stack says where.
+    pub fn lacks_stack(&self) -> bool {
+        let is_crash_signal = |name: &String| {
+            let signal = name.parse::<nix::sys::signal::Signal>();
+            signal.is_ok_and(|signal| stacks::CRASH_SIGNALS.contains(&(signal as i32)))
+        };
+        matches!(self.kind, Kind::Crash(_) | Kind::NoStart { .. })
+            && self.stack().is_none()
+            && self.signature.location.is_none()
+            && self.exit_status().is_some_and(is_crash_signal)
+    }
+
+    /// The nodes that had this failure.
+    pub fn nodes(&self) -> Vec<NodeId> {
+        if self.all_nodes.is_empty() { Vec::from_iter(self.node) } else { self.all_nodes.clone() }
     }
 
     /// Creates the failure of a node, or of the cluster, that did not recover after the faults were
@@ -235,6 +272,17 @@ impl Failure {
         self.check.example_operations()
     }
 
+    /// The time of the first wrong answer, if the failure had certainly happened by then. The proofs of other
+    /// anomalies may depend on operations after their wrong ones.
+    pub(crate) fn first_wrong_answer(&self) -> Option<Range<u64>> {
+        let is_general = self.signature.anomaly.as_deref().is_some_and(kinds::is_general);
+        if !(is_general || self.signature.is_missing_write()) {
+            return None;
+        }
+        let wrong = self.wrong_operations().into_iter();
+        wrong.filter_map(|it| Some(it.invoke_time..it.complete_time?)).min_by_key(|it| it.end)
+    }
+
     /// The checker's explanation of why the counterexample is illegal, one sentence per step.
     pub fn explanation(&self) -> &[String] {
         let of_anomaly = self.check.anomalies.first().map(|anomaly| &anomaly.explanation[..]);
@@ -242,13 +290,19 @@ impl Failure {
         of_anomaly.or(of_example).unwrap_or_default()
     }
 
-    /// The operation that contradicts the others, if the checker singles out an operation.
-    pub fn wrong_operation(&self) -> Option<&CounterexampleOperation> {
-        let position = match self.check.anomalies.first() {
-            Some(anomaly) => *anomaly.wrong.last()?,
-            None => self.check.counterexamples.first()?.stuck.last()?.operation,
+    /// The operations that contradict the others, if the checker singles out some.
+    pub fn wrong_operations(&self) -> Vec<&CounterexampleOperation> {
+        let stuck = || Some(self.check.counterexamples.first()?.stuck.last()?.operation);
+        let positions = match self.check.anomalies.first() {
+            Some(anomaly) => anomaly.wrong.clone(),
+            None => Vec::from_iter(stuck()),
         };
-        self.operations().get(position)
+        positions.into_iter().filter_map(|position| self.operations().get(position)).collect()
+    }
+
+    /// The last of the [`Failure::wrong_operations`].
+    pub fn wrong_operation(&self) -> Option<&CounterexampleOperation> {
+        self.wrong_operations().pop()
     }
 }
 

@@ -1,13 +1,10 @@
-//! Builds the title of a failure: what happened, on which node, and under which fault. The title of a
-//! crash begins with its error. A title claims no cause. Pure.
-
-use std::collections::BTreeSet;
+//! The words for a failure in its title: what happened, and on which node. The title of a crash begins with its
+//! error. `run::story` adds the faults. Pure.
 
 use nemesis::FaultClass;
-use record::FaultRecord;
 use report::words;
 
-use crate::failure::{ANY, CRASH, Failure, IMPOSSIBLE_RESULT, RECOVERY, Signature};
+use crate::failure::{ANY, CRASH, Failure, IMPOSSIBLE_RESULT, Kind, Signature};
 
 /// Maximum number of characters that a title quotes from a message of the system under test.
 const QUOTE_MAX: usize = 90;
@@ -111,9 +108,8 @@ const ANOMALIES: &[(&str, &str)] = &[
     ("no-serial-order", "Reads that no order of transactions explains"),
 ];
 
-/// The title of `failure`, such as `Stale read on n2 during a partition`. `faults` are all faults
-/// of its run.
-pub fn of(failure: &Failure, faults: &[FaultRecord]) -> String {
+/// The title of `failure`, such as `Stale read on n2 during a partition`. `faults` is the phrase for its faults.
+pub(crate) fn of(failure: &Failure, faults: &str) -> String {
     let node = |preposition: &str| {
         // The example of wrong data is about one node, and the others may have answered correctly.
         let nodes = if failure.signature.is_wrong_data() {
@@ -130,15 +126,19 @@ pub fn of(failure: &Failure, faults: &[FaultRecord]) -> String {
     };
     let signature = &failure.signature;
     let place = place(failure).map(|place| format!(" in {place}")).unwrap_or_default();
-    let faults = fault_phrase(failure, faults);
-    if signature.check == CRASH
-        && let Some(error) = error_of_crash(signature)
+    if let (Kind::Crash(_) | Kind::Logged(_), Some(error)) =
+        (&failure.kind, error_of_crash(signature))
     {
-        let child = signature.name.as_ref().map(|name| format!(" of {name}")).unwrap_or_default();
-        let node = node(if child.is_empty() { "of" } else { "on" });
-        return format!("{error}{place}: crash{child}{node}{faults}");
+        let what = match (&failure.kind, &signature.name) {
+            (Kind::Logged(_), _) => format!("logged{}", node("by")),
+            (_, Some(child)) => format!("crash of {child}{}", node("on")),
+            (_, None) => format!("crash{}", node("of")),
+        };
+        return format!("{error}{place}: {what}{faults}");
     }
     let what = match (signature.check.as_str(), signature.anomaly.as_deref()) {
+        // A watcher or a log has reported something, and no process has died.
+        (CRASH, _) if failure.crash().is_none() => format!("Error{}", node("on")),
         (check, _) if let Some(title) = report::checklist::row(check).and_then(|row| row.title) => {
             let title = title.replace("{of}", &node("of")).replace("{on}", &node("on"));
             title.replace("{place}", &place).replace("{check}", check)
@@ -182,7 +182,7 @@ fn error_of_crash(signature: &Signature) -> Option<String> {
 fn place(failure: &Failure) -> Option<String> {
     let logged = failure.signature.location.as_deref().filter(|it| *it != ANY);
     let logged = logged.and_then(|location| location.split(" in ").next());
-    let function = logged.or_else(|| failure.stack.as_ref()?.function.as_deref())?;
+    let function = logged.or_else(|| failure.stack()?.function.as_deref())?;
     // The name of a Go function begins with the path of its package.
     let is_of_go = failure.signature.location.as_ref().is_none_or(|it| it.contains(".go"));
     let short = function.rsplit_once('/').filter(|(_, name)| is_of_go && name.contains('.'));
@@ -194,59 +194,6 @@ fn describe_anomaly(anomaly: &str) -> Option<String> {
     let (_, what) = ANOMALIES.iter().find(|(name, _)| *name == plain)?;
     // Jepsen's users know the anomalies of transactions by Adya's names.
     Some(if anomaly.starts_with('G') { format!("{what} ({anomaly})") } else { (*what).to_owned() })
-}
-
-/// The part of a title that describes the faults, such as ` after a partition of the leader`. To avoid
-/// blaming the wrong fault, `after` and `during` are used only if one kind is left to blame.
-fn fault_phrase(failure: &Failure, faults: &[FaultRecord]) -> String {
-    let end = failure.first_sign.or(failure.span.as_ref().map(|span| span.end)).or((failure
-        .signature
-        .check
-        == RECOVERY)
-        .then_some(u64::MAX));
-    let mut begun = Vec::from_iter(faults.iter().filter(|fault| fault.installed_time.is_some()));
-    if let Some(crash) =
-        failure.span.as_ref().filter(|_| failure.signature.check == CRASH && !begun.is_empty())
-    {
-        // A fault may take effect before that is confirmed.
-        begun.retain(|fault| fault.installed_time.min(Some(fault.planned_time)) <= Some(crash.end));
-        if begun.is_empty() {
-            return " before any fault".to_owned();
-        }
-    }
-    let earlier = Vec::from_iter(begun.iter().copied().filter(|fault| fault.installed_time <= end));
-    let stale = failure.wrong_operation().filter(|_| failure.signature.is_stale_read());
-    let active = Vec::from_iter(begun.iter().copied().filter(|fault| {
-        stale.is_some_and(|read| {
-            fault.installed_time <= read.complete_time
-                && fault.healed_time.is_none_or(|end| end >= read.invoke_time)
-        })
-    }));
-    let kinds = |faults: &[&FaultRecord]| {
-        Vec::from_iter(BTreeSet::from_iter(faults.iter().map(|it| it.kind.clone())))
-    };
-    let single = |preposition: &str, faults: &[&FaultRecord]| {
-        let [kind] = &kinds(faults)[..] else { return None };
-        let hit_leader =
-            faults.iter().all(|it| it.targets.len() == 1 && it.description.contains(": leader"));
-        Some(format!(
-            " {preposition} {}{}",
-            noun(kind),
-            if hit_leader { " of the leader" } else { "" }
-        ))
-    };
-    if begun.is_empty() {
-        return " without faults".to_owned();
-    }
-    let is_active =
-        |fault: &&FaultRecord| fault.healed_time.is_none_or(|healed| Some(healed) > end);
-    let is_answer = failure.signature.is_wrong_data() && !failure.signature.is_loss();
-    let when = if is_answer && earlier.iter().any(is_active) { "during" } else { "after" };
-    let named = single("during", &active)
-        .or_else(|| single(when, &earlier).filter(|_| kinds(&begun).len() == 1));
-    named.unwrap_or_else(|| {
-        format!(", {}", seen_with(&Vec::from_iter(kinds(&begun).iter().map(String::as_str))))
-    })
 }
 
 /// For example `seen with a kill and a partition`, for a failure whose trigger is not isolated.
@@ -266,7 +213,8 @@ pub fn seen_with(kinds: &[&str]) -> String {
     }
 }
 
-fn noun(kind: &str) -> String {
+/// For example `a partition`.
+pub(crate) fn noun(kind: &str) -> String {
     match FaultClass::of(kind) {
         _ if ["partition", "pause", "kill"].contains(&kind) => format!("a {kind}"),
         Some(FaultClass::Outage) | None => format!("the fault {kind}"),
@@ -276,39 +224,10 @@ fn noun(kind: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use record::FaultOutcome;
-    use report::fixtures;
+    use std::collections::BTreeSet;
 
     use super::*;
-
-    #[test]
-    fn a_loss_of_an_early_write_is_not_without_faults() {
-        let mut unseen = Failure::new(
-            Signature::example("check = 'kafka', anomaly = 'unseen'"),
-            None,
-            String::new(),
-        );
-        unseen.span = Some(0..1);
-        let faults =
-            ["power-loss", "pause"].map(|kind| fixtures::fault(kind, FaultOutcome::Installed));
-        assert!(of(&unseen, &faults[..1]).ends_with("received, seen with a power loss"));
-        assert!(of(&unseen, &faults).ends_with("seen with a pause and a power loss"));
-        assert!(of(&unseen, &[]).ends_with("without faults"));
-    }
-
-    #[test]
-    fn a_title_says_what_happened_and_after_what() {
-        let mut lost = Failure::new(
-            Signature::example("check = 'linearizable', anomaly = 'lost-write'"),
-            None,
-            String::new(),
-        );
-        lost.span = Some(0..u64::MAX);
-        let mut fault = fixtures::fault("partition", FaultOutcome::Installed);
-        (fault.description, fault.targets) =
-            ("partition: leader: n1 | n2 n3".to_owned(), vec!["n1".to_owned().try_into().unwrap()]);
-        assert_eq!(of(&lost, &[fault]), "Lost write after a partition of the leader");
-    }
+    use crate::failure::Crash;
 
     #[test]
     fn the_title_of_a_crash_begins_with_its_error_and_names_its_function() {
@@ -316,8 +235,10 @@ mod tests {
             let signature = Signature::example(&format!("check = 'crash', {fields}"));
             let mut crash = Failure::new(signature, Some(record::NodeId(1)), String::new());
             let function = function.map(str::to_owned);
-            crash.stack = Some(stacks::Stack { function, lines: Vec::new() });
-            of(&crash, &[]).replace(" without faults", "")
+            let stack = Some(stacks::Stack { function, lines: Vec::new() });
+            let exit = "status 1".to_owned();
+            crash.kind = Kind::Crash(Crash { exit, stays_down: true, last_words: None, stack });
+            of(&crash, "")
         };
         let of_cpp =
             "message = \"terminate called after throwing an instance of 'E' what():  no vote\"";
@@ -330,28 +251,6 @@ mod tests {
         let of_child = "ended = 'SIGBUS', name = 'worker'";
         assert_eq!(title(of_child, Some("flush")), "SIGBUS in flush: crash of worker on n1");
         assert_eq!(title("ended = 'SIGSEGV'", None), "SIGSEGV: crash of n1");
-    }
-
-    #[test]
-    fn a_title_names_every_crashed_node_and_no_later_fault() {
-        let crash = |node, time| Failure {
-            span: Some(time..time),
-            ..Failure::new(
-                Signature::example("check = 'crash', message = 'x'"),
-                Some(record::NodeId(node)),
-                String::new(),
-            )
-        };
-        let fault = |kind, time| FaultRecord {
-            planned_time: time,
-            installed_time: Some(time),
-            ..fixtures::fault(kind, record::FaultOutcome::Installed)
-        };
-        let faults = [fault("kill", 5), fault("pause", 9)];
-        assert_eq!(of(&crash(1, 2), &faults), "x: crash of n1 before any fault");
-        let mut first = crash(2, 6);
-        [3, 2, 1].into_iter().for_each(|node| first.add_repetition(crash(node, 7)));
-        assert_eq!(of(&first, &faults), "x: crash of n2, n3 and n1 after a kill");
     }
 
     #[test]

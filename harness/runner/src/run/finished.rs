@@ -1,18 +1,18 @@
 //! The result of a run.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use check::budget::CheckBudget;
 use check::promise;
 use report::analysis::{self, Judged};
 use report::exit_code::{self, Tally};
 use report::metrics::{Metrics, Recording};
-use report::recorded_run::RecordedRun;
 use report::results::Results;
-use report::{files, recorded_run, terminal};
+use report::{recorded_run, terminal};
 use workloads::checker::Check;
 
-use super::{detection, judging};
+use super::judging;
+use super::recorded::Run;
 
 /// A run that has a verdict.
 #[derive(Debug, serde::Serialize, serde::Deserialize)]
@@ -39,28 +39,26 @@ impl Finished {
     /// Latency, availability, failover and recovery, as the command line prints them. They are read from
     /// the folder, so there are none once it is removed.
     pub fn figures(&self) -> Option<Metrics> {
-        recorded_run::metrics(&self.folder).ok().flatten()
+        Run::read(&self.folder).ok()?.metrics
     }
 
     /// One check for each entry of `failures.json`, with a sentence and an example of that failure alone.
     pub fn failures(&self) -> Vec<Check> {
-        detection::read(&self.folder).into_iter().map(|failure| failure.check).collect()
+        let run = Run::read(&self.folder);
+        run.iter().flat_map(Run::failures).map(|failure| failure.check.clone()).collect()
     }
 
     /// The summary that the command line prints.
     pub fn summary(&self) -> String {
         let report = self.folder.join("report.html").display().to_string();
-        match recorded_run::info(&self.folder) {
-            Ok(info) => {
-                let faults = recorded_run::faults(&self.folder).unwrap_or_default();
-                terminal::summary_with_metrics(
-                    &info,
-                    &self.results,
-                    &faults,
-                    self.figures().as_ref(),
-                    &report,
-                )
-            }
+        match Run::read(&self.folder) {
+            Ok(Run { info, faults, metrics, .. }) => terminal::summary_with_metrics(
+                &info,
+                &self.results,
+                &faults,
+                metrics.as_ref(),
+                &report,
+            ),
             Err(error) => format!("exit code {}; {error}", self.exit_code),
         }
     }
@@ -73,8 +71,9 @@ pub fn tally_of(finished: Option<&Finished>) -> Tally {
     tally
 }
 
-/// Checks the run in this folder from its files, and writes its report.
-pub fn judge_recorded<'a>(folder: &Path, run: &'a RecordedRun) -> anyhow::Result<Judged<'a>> {
+/// Checks `run` again, and writes its results and its report. Returns the run with these results too.
+pub fn judge_recorded(run: &Run) -> anyhow::Result<(Judged<'_>, Run)> {
+    let (folder, run) = (run.folder(), run.recorded()?);
     let parts = promise::parts_of_run(folder, &run.info)?;
     let budget = CheckBudget::start(std::time::Duration::from_secs(60), 2 << 30);
     let effects = report::effects::RunEffects::of_run(&run.info);
@@ -83,12 +82,7 @@ pub fn judge_recorded<'a>(folder: &Path, run: &'a RecordedRun) -> anyhow::Result
     checks.extend(recorded_run::node_checks(folder)?);
     let recording = Recording::new(&run.info, &run.facts, &run.events, &run.faults);
     let judged = analysis::analyze_with_metrics(Some(folder), recording, checks);
-    detection::write(folder, &judged.results)?;
-    files::write_judged(
-        folder,
-        &judged,
-        &detection::shown(folder),
-        super::records::own_files::write,
-    )?;
-    Ok(judged)
+    let checked = Run::of_judged(folder, &judged);
+    super::write_results(&checked, &judged, false)?;
+    Ok((judged, checked))
 }

@@ -29,10 +29,12 @@ pub mod phases;
 pub mod prepare;
 pub mod process;
 pub mod read_only;
+pub mod recorded;
 pub mod records;
 pub mod simulation;
 pub mod spec;
 pub mod start;
+pub mod story;
 pub mod watchers;
 
 use std::path::Path;
@@ -41,7 +43,6 @@ use std::time::Duration;
 
 use check::budget::CheckBudget;
 use check::promise;
-use futures_util::future::OptionFuture;
 use nemesis::fault::Requirement;
 use platform::disk::Disks;
 use platform::{NodeId, output};
@@ -70,11 +71,12 @@ use self::prepare::{upgrade, warnings};
 use self::process::ChosenPlatform;
 use self::process::progress::ProgressPrinter;
 use self::process::stop::Stop;
+pub use self::recorded::Run;
 use self::records::CHOSEN_SETTINGS;
 use self::records::disk_space::{self, DiskWatch};
 use self::records::live_run::LiveRun;
 use self::records::run_folder::RunFolder;
-use self::records::{cut_off, machine_paths, own_files, recorded_images, recorded_variables};
+use self::records::{machine_paths, own_files, recorded_images, recorded_variables};
 use self::spec::Repeat;
 pub use self::spec::RunSpec;
 pub use self::spec::World;
@@ -96,12 +98,13 @@ pub async fn execute_real_run(
     progress.header(&info);
     let mut disk = DiskWatch::new(&run_folder.path(), options.spec.nodes);
     let made = disk.during(start_and_record(&options, &chosen, &run_folder, progress, stop)).await;
-    let was_disk_too_full = disk.last_look();
+    let faults = made.iter().flatten().next().map_or(&[][..], |(recorded, _)| &recorded.faults);
+    let was_disk_too_full = disk.last_look(faults);
     let made = made.inspect_err(|_| match was_disk_too_full {
         true => output::note(&format!("warning: {}", report::withdrawal::DISK_TOO_FULL)),
-        false => detection::stacks::advice(&run_folder.path(), &options.spec)
-            .lines()
-            .for_each(output::note),
+        false => Run::read(&run_folder.path()).iter().for_each(|run| {
+            detection::stacks::advice(run, &options.spec).lines().for_each(output::note)
+        }),
     });
     let Some((mut recorded, cluster)) = made? else { return Ok(None) };
     recorded.facts.was_disk_too_full = was_disk_too_full;
@@ -217,9 +220,7 @@ pub(crate) async fn start_and_record(
 ) -> Result<Option<(Recorded, Arc<Cluster>)>, RunError> {
     let spec = &options.spec;
     let (system, cluster) = build_system_and_cluster(options, chosen, run_folder)?;
-    if !spec.is_simulated() {
-        cluster.keep_notes(run_folder.file(cut_off::NOTES));
-    }
+    cluster.write_journal_to(run_folder.file(crate::node_journal::FILE))?;
     let started = tokio::select! {
         started = cluster.start() => started,
         () = stop.wait() => {
@@ -245,10 +246,11 @@ pub(crate) async fn start_and_record(
     let live_run = announce(chosen, run_folder, &cluster)?;
     let setting = Setting { options, chosen, run_folder };
     let (stop_watch, watch_stopped) = tokio::sync::oneshot::channel();
-    let watch = (!spec.is_simulated()).then(|| tokio::spawn(cluster.clone().watch(watch_stopped)));
+    let watch = tokio::spawn(cluster.clone().watch(watch_stopped));
     let recorded = run_recorded_phases(setting, &system, &cluster, progress, stop.clone()).await;
     drop(stop_watch);
-    OptionFuture::from(watch).await;
+    // Without the watch, an exit is only noticed later.
+    let _ = watch.await;
     if spec.hold && recorded.is_ok() && !stop.is_requested() {
         output::note(&format!(
             "the nodes keep running until Ctrl-C; to reach them, try: {} exec {} -- server ctl status",
@@ -291,10 +293,6 @@ pub(crate) async fn start_and_record(
     }
     // This file comes last, because it marks the run as complete.
     files::write_json(&run_folder.file("facts.json"), &recorded.facts)?;
-    if !spec.is_simulated() {
-        // Notes that stay are never read.
-        let _ = std::fs::remove_file(run_folder.file(cut_off::NOTES));
-    }
     Ok(Some((recorded, cluster)))
 }
 
@@ -311,8 +309,8 @@ async fn conclude(
 
 /// Writes and prints the results.
 fn publish(options: &ResolvedRun, mut judged: Judged<'_>, run_folder: &RunFolder) -> Finished {
-    let folder = run_folder.path();
-    if let Err(error) = write_results(&folder, &judged, options.spec.is_disposable) {
+    let run = Run::of_judged(&run_folder.path(), &judged);
+    if let Err(error) = write_results(&run, &judged, options.spec.is_disposable) {
         let reason = output::format_error_chain(&error);
         output::note(&format!("error: {reason}"));
         let results = &mut judged.results;
@@ -320,23 +318,20 @@ fn publish(options: &ResolvedRun, mut judged: Judged<'_>, run_folder: &RunFolder
         let tally: Tally = [results.exit(), Exit::HarnessFailure].into_iter().collect();
         results.exit_code = tally.exit_code();
     }
-    print_results(options, &judged, run_folder);
+    print_results(options, &judged, &run);
     let results = judged.results;
     Finished { exit_code: results.exit_code, results, folder: run_folder.path() }
 }
 
 /// Writes the results and the failures of a run. Nobody reads the pages and metrics of a disposable run without a
 /// failure, and they would take a tenth of its time.
-fn write_results(
-    folder: &Path,
-    judged: &Judged<'_>,
-    is_disposable: bool,
-) -> Result<(), WriteError> {
-    detection::write(folder, &judged.results)?;
+fn write_results(run: &Run, judged: &Judged<'_>, is_disposable: bool) -> Result<(), WriteError> {
+    let folder = run.folder();
+    own_files::write_json(&folder.join(recorded::FAILURES), &run.failures())?;
     if is_disposable && judged.results.exit() == Exit::Valid {
         return files::write_json(&folder.join("results.json"), &judged.results);
     }
-    files::write_judged(folder, judged, &detection::shown(folder), own_files::write).map(drop)
+    files::write_judged(folder, judged, &story::shown::failures(run), own_files::write).map(drop)
 }
 
 /// Removes the data of the run from a cluster that the harness does not run.
@@ -413,23 +408,23 @@ pub async fn check_recorded_data<'a>(
     )
 }
 
-fn print_results(options: &ResolvedRun, judged: &Judged<'_>, run_folder: &RunFolder) {
+fn print_results(options: &ResolvedRun, judged: &Judged<'_>, run: &Run) {
     if options.spec.json {
         let text = serde_json::to_string_pretty(judged).unwrap_or_default();
         output::result(&format!("{text}\n"));
     } else if !options.spec.quiet {
-        let path = relative_to_cwd(run_folder.file("report.html"));
-        let summary = detection::summary(&run_folder.path(), judged, &path);
-        let next = next_steps(options, judged.results.exit(), run_folder);
-        let stacks = detection::stacks::advice(&run_folder.path(), &options.spec);
+        let path = relative_to_cwd(run.folder().join("report.html"));
+        let summary = story::shown::summary(run, judged, &path);
+        let next = next_steps(options, judged.results.exit(), run.folder());
+        let stacks = detection::stacks::advice(run, &options.spec);
         output::result(&format!("{summary}{stacks}{next}\n"));
     }
 }
 
 /// The lines that say what to do about a run that is invalid or unknown.
-fn next_steps(options: &ResolvedRun, exit: Exit, run_folder: &RunFolder) -> String {
+fn next_steps(options: &ResolvedRun, exit: Exit, folder: &Path) -> String {
     let command = command_line::program();
-    let run = program::quoted(std::ffi::OsStr::new(&relative_to_cwd(run_folder.path())));
+    let run = program::quoted(std::ffi::OsStr::new(&relative_to_cwd(folder)));
     let why = if options.spec.is_simulated() {
         format!("{command} why {run}  # find the deciding moment")
     } else {

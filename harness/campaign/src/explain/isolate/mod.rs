@@ -21,9 +21,9 @@ use report::checklist::COMPLETE;
 use runner::failure::{
     CRASH, Evidence, Failure, FaultEffects, FaultsAndSettings, START, Signature, Trigger,
 };
+use runner::run::Run;
 use runner::run::RunSpec;
 use runner::run::combined::workload_names;
-use runner::run::detection;
 use runner::run::detection::evidence;
 use runner::run::prepare::fit::refusal_reason;
 
@@ -31,7 +31,6 @@ pub use self::variations::ExperimentSpace;
 pub(crate) use self::variations::in_real_world;
 use self::variations::{RunVariant, Variations};
 use crate::acceptance::Accepted;
-use crate::explain::kept_test::faults_of;
 use crate::explain::oracle::{Oracle, OracleAnswer};
 
 /// Number of seeds with which a variant is tried before it counts as passing.
@@ -85,20 +84,20 @@ pub struct Isolation {
 impl Isolation {
     /// Begins to isolate the trigger of `failure`, which the run in the folder `run` has.
     pub fn new(
-        run: &Path,
+        run: &Run,
         failure: &Failure,
         baseline: &ExperimentSpace,
     ) -> anyhow::Result<Isolation> {
         let variations = Variations::new(run, baseline)?;
         let smaller = variations.smaller(run, failure)?;
         let first = FailedExperiment {
-            folder: run.to_owned(),
-            faults: evidence::of_run(run)?.conditions.had.faults,
+            folder: run.folder().to_owned(),
+            faults: evidence::of_finished(run)?.conditions.had.faults,
         };
         let oracle = Oracle::new(vec![failure.signature.in_any_workload()], FaultEffects::Required);
         // A node crashes because of its own disk, but wrong data may come from any.
         let crashed = failure.node.filter(|_| failure.signature.check == CRASH);
-        let may_need_disk = faults_of(run)?.iter().any(|fault| {
+        let may_need_disk = run.faults.iter().any(|fault| {
             fault.was_injected()
                 && FaultClass::of(&fault.kind).is_some_and(|class| DISK_CLASSES.contains(&class))
                 && crashed.is_none_or(|node| fault.targets.contains(&node))
@@ -238,8 +237,9 @@ impl Isolation {
     /// Starts over from the smaller failed run in the folder `run`. `None` if that run cannot be
     /// read.
     fn restart_from(&self, run: &Path) -> Option<Isolation> {
-        let failure = detection::find(run, self.oracle.wanted.first()?)?;
-        let next = Isolation::new(run, &failure, &self.variations.baseline).ok()?;
+        let run = Run::read(run).ok()?;
+        let failure = run.find(self.oracle.wanted.first()?)?;
+        let next = Isolation::new(&run, failure, &self.variations.baseline).ok()?;
         let replaced = self.failed_runs().map(Path::to_owned).collect();
         Some(Isolation { replaced, put_back: self.put_back.clone(), ..next })
     }

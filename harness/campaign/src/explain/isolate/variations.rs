@@ -10,17 +10,18 @@ use nemesis::fault::{FAULTS, FaultKind};
 use nemesis::faults::{HOLD, KILL, PARTITION, PAUSE};
 use nemesis::spec::Target;
 use record::FaultRecord;
-use report::recorded_run;
 use runner::failure::{Failure, FaultsAndSettings, is_limit};
+use runner::run::Run;
 use runner::run::prepare::fit::missing_fault;
 use runner::run::prepare::moved;
 use runner::run::spec::unusual::{SYSTEM_OPTIONS, unusual_options, usual_options};
+use runner::run::story::Story;
 use runner::run::{RunSpec, World};
 use runner::scenario::{self, BegunStep, Scenario, Step};
 use systems::Adapter;
 
 use crate::explain::candidates::{FailingPlan, FailureHints, SuspectStep, possible_steps};
-use crate::explain::kept_test::{begun_steps, faults_of};
+use crate::explain::kept_test::begun_steps;
 
 /// Minimum length of a pause or partition that replaces a restart, because a restart itself takes
 /// time.
@@ -127,22 +128,22 @@ struct RecordedPlan {
     begun: Vec<BegunStep>,
 }
 
-fn recorded(run: &Path) -> anyhow::Result<RecordedPlan> {
-    let path = run.join(scenario::FILE);
+fn recorded(run: &Run) -> anyhow::Result<RecordedPlan> {
+    let path = run.folder().join(scenario::FILE);
     let written = Scenario::read(&path)?;
     let mut spec = moved::followed_from(RunSpec::with_steps_of(&written)?, &written.options, &path);
     // Other seeds would draw another setup.
-    if let Some(setup) = recorded_run::info(run)?.setup.and_then(|setup| setup.parse().ok()) {
+    if let Some(setup) = run.info.setup.as_ref().and_then(|setup| setup.parse().ok()) {
         spec.setup = setup;
     }
-    let begun = begun_steps(&spec, &faults_of(run)?);
+    let begun = begun_steps(&spec, &run.faults);
     Ok(RecordedPlan { spec, begun })
 }
 
 /// Converts the simulated run in the folder `run` to a real run. A fault that waited for an event
 /// is injected at the time at which that event came. `attempt` varies the seed.
 pub(crate) fn in_real_world(run: &Path, attempt: u32) -> anyhow::Result<RunSpec> {
-    let RecordedPlan { spec, begun } = recorded(run)?;
+    let RecordedPlan { spec, begun } = recorded(&Run::read(run)?)?;
     let seed = spec.seed.unwrap_or_default().wrapping_add(attempt.into());
     // The node of an event cannot be named, so each attempt draws a node.
     let timed = begun.iter().map(BegunStep::timed).map(|step| Step {
@@ -154,7 +155,7 @@ pub(crate) fn in_real_world(run: &Path, attempt: u32) -> anyhow::Result<RunSpec>
 }
 
 impl Variations {
-    pub(super) fn new(run: &Path, baseline: &ExperimentSpace) -> anyhow::Result<Variations> {
+    pub(super) fn new(run: &Run, baseline: &ExperimentSpace) -> anyhow::Result<Variations> {
         let RecordedPlan { spec, begun } = recorded(run)?;
         Ok(Variations {
             spec: spec.steps(begun.into_iter().map(|begun| begun.step).collect()),
@@ -166,38 +167,28 @@ impl Variations {
     /// which to try them.
     pub(super) fn smaller(
         &self,
-        run: &Path,
+        run: &Run,
         failure: &Failure,
     ) -> anyhow::Result<VecDeque<RunSpec>> {
         // A storm needs its seed and all its parts, so only `shrink` can reduce it.
         if self.spec.steps.iter().any(|step| step.fault.storm().is_some()) {
             return Ok(VecDeque::new());
         }
-        let faults = faults_of(run)?;
-        let in_steps = |time: u64| scenario::time_in_steps(&faults, Duration::from_nanos(time));
-        let steps = recorded(run)?.spec.steps;
-        let suspect = |BegunStep { step, time }: BegunStep| {
-            let time = time.as_nanos() as u64;
-            let is_own =
-                |it: &&FaultRecord| it.kind == step.kind() && it.installed_time == Some(time);
-            let fault = faults.iter().find(is_own)?;
-            // A crash may come before the effect of its fault is confirmed.
-            let due = if step.is_at_event() { time } else { fault.planned_time };
-            let end = in_steps(due).max(step.at) + step.length;
-            let pinned = self.pinned(&step, fault).unwrap_or_else(|| step.clone());
-            failure.span.as_ref().is_none_or(|span| due <= span.end).then_some(SuspectStep {
-                step,
-                pinned,
-                end,
-            })
+        let in_steps = |time: u64| scenario::time_in_steps(&run.faults, Duration::from_nanos(time));
+        let story = Story::new(run, failure);
+        let suspect = |(step, fault): (&Step, &FaultRecord)| SuspectStep {
+            step: step.clone(),
+            pinned: self.pinned(step, fault).unwrap_or_else(|| step.clone()),
+            end: in_steps(fault.planned_time).max(step.at) + step.length,
         };
-        let mut suspects =
-            Vec::from_iter(BegunStep::all(&steps, &faults).into_iter().filter_map(suspect));
+        let early =
+            run.injected_steps()?.into_iter().filter(|(_, it)| it.had_begun_by(story.moment));
+        let mut suspects = Vec::from_iter(early.map(suspect));
         scenario::sort(&mut suspects, |suspect| &suspect.step);
         let hints = FailureHints {
             is_outage: failure.signature.is_outage(),
             workload: failure.signature.workload.clone(),
-            began: failure.span.as_ref().map(|span| in_steps(span.start)),
+            began: failure.span.exact().map(|span| in_steps(span.start)),
             ..FailureHints::default()
         };
         // Virtual time says nothing about a limit that real time has missed.

@@ -14,8 +14,8 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use platform::output;
 use report::exit_code::{Exit, Tally};
-use report::recorded_run;
 use runner::failure::FaultEffects;
+use runner::run::Run;
 use runner::run::detection::evidence;
 use runner::run::records::recorded_images;
 use runner::run::simulation::repetition::{self, HarnessBuild};
@@ -47,9 +47,8 @@ pub fn replay(runs: &ChildRuns, spec: &ReplaySpec, show: fn(&str)) -> anyhow::Re
         .subject
         .iter()
         .fold(rerun::read_original_spec(&spec.run)?, |run, subject| subject.applied_to(run));
-    let before = recorded_run::results(&spec.run)?;
-    let before_faults = recorded_run::faults(&spec.run)?;
-    let before_metrics = recorded_run::metrics(&spec.run)?;
+    let original = Run::read(&spec.run)?;
+    let before = original.checked()?;
     let maker = repetition::warn_of_maker(&spec.run);
     output::note(&format!("replaying {}", rerun.info.run));
     if before.facts.interrupted {
@@ -74,8 +73,7 @@ pub fn replay(runs: &ChildRuns, spec: &ReplaySpec, show: fn(&str)) -> anyhow::Re
         repetition::warn_of_changes(&spec.run, adapter_file);
     }
 
-    let lead =
-        grouping::group_failures(runner::run::detection::read(&spec.run)).into_iter().take(1);
+    let lead = grouping::group_failures(original.failures().to_vec()).into_iter().take(1);
     let oracle =
         Oracle::new(lead.map(|group| group.lead.signature).collect(), FaultEffects::Required);
     let mut answers = Vec::new();
@@ -84,23 +82,24 @@ pub fn replay(runs: &ChildRuns, spec: &ReplaySpec, show: fn(&str)) -> anyhow::Re
         (0..spec.runs).map(|_| Ok(((), Request::new(again.clone(), &new_folder(&spec.run)?))));
     let mut pool = Pool::new(runs, rerun.jobs);
     while let Some(((), run)) = pool.next_in_order(|| requests.next().transpose())? {
-        let (Some(folder), Some(now)) = (&run.folder, &run.results) else {
+        let (Some(replayed), Some(now)) = (&run.recorded, run.results()) else {
             if run.interrupted {
                 break;
             }
             pool.cancel(cancel_signal(&again))?;
             return Err(run.no_results_error().into());
         };
+        let folder = replayed.folder();
         let lines = differences(
             &RunOutcome {
-                results: &before,
-                faults: &before_faults,
-                metrics: before_metrics.clone(),
+                results: before,
+                faults: &original.faults,
+                metrics: original.metrics.clone(),
             },
             &RunOutcome {
                 results: now,
-                faults: &recorded_run::faults(folder)?,
-                metrics: recorded_run::metrics(folder)?,
+                faults: &replayed.faults,
+                metrics: replayed.metrics.clone(),
             },
         );
         show(&format!("{}\nreport         {}\n", lines.join("\n"), report(folder)));
@@ -130,7 +129,7 @@ pub fn replay(runs: &ChildRuns, spec: &ReplaySpec, show: fn(&str)) -> anyhow::Re
         tally.stop();
     }
     if spec.runs > 1 {
-        let original = oracle.classify_run(&evidence::of_run(&spec.run)?);
+        let original = oracle.classify_run(&evidence::of(&original));
         show(&format!("reproduction   {}\n", reproduction(&original, &answers)));
     }
     Ok(tally)

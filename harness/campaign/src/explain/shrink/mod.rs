@@ -27,11 +27,11 @@ use anyhow::Context;
 use clap::Args;
 use record::program;
 use report::exit_code::Tally;
-use report::{output_path, recorded_run};
+use report::output_path;
 use runner::failure::{FaultEffects, FaultsAndSettings, Signature};
+use runner::run::Run;
 use runner::run::RunSpec;
 use runner::run::command_line;
-use runner::run::detection;
 use runner::run::records::own_files;
 use runner::run::simulation::kept_files;
 use runner::scenario::Rate;
@@ -181,7 +181,8 @@ fn search(
 ) -> anyhow::Result<ShrinkOutcome> {
     let deadline = Instant::now() + spec.budget.mul_f64(share);
     let Rerun { spec: original, jobs, .. } = spec.rerun.open(&spec.run)?;
-    let failure = goal.failures.first().and_then(|lead| detection::find(&spec.run, lead));
+    let recorded = Run::read(&spec.run)?;
+    let failure = goal.failures.first().and_then(|lead| recorded.find(lead));
     let failure = failure.ok_or_else(|| BadUsage(nothing_to_shrink(&spec.run)))?;
     let lock = FolderLock::create(&spec.run.join(FOLDER))?;
     let limits = ShrinkLimits { jobs, tries: spec.tries, deadline };
@@ -205,10 +206,11 @@ fn search(
         }
         None => (spec.run.clone(), original.clone()),
     };
-    let failure = detection::find(&run, &failure.signature).unwrap_or(failure);
-    let begun = kept_test::begun_steps(&base, &recorded_run::faults(&run)?);
-    let workload = failure.signature.workload;
-    let failed_at = failure.span.map(|span| Duration::from_nanos(span.end));
+    let start = Run::read(&run)?;
+    let failure = start.find(&failure.signature).unwrap_or(failure);
+    let begun = kept_test::begun_steps(&base, &start.faults);
+    let workload = failure.signature.workload.clone();
+    let failed_at = failure.span.exact().map(|span| Duration::from_nanos(span.end));
     let last = begun.iter().filter(|begun| failed_at.is_none_or(|end| begun.time <= end));
     let last_step = last.max_by_key(|begun| begun.time).map(|begun| begun.step.clone());
     let start = base.steps(begun.into_iter().map(|begun| begun.step).collect());
@@ -274,7 +276,7 @@ pub fn shrink(runs: &ChildRuns, spec: &ShrinkSpec, progress: Verbosity) -> anyho
         output_path::check_toml("--output", output).map_err(BadUsage)?;
     }
     let accepted = rerun::accepted_findings_for(&spec.run)?;
-    let failures = grouping::first_group(&spec.run, &accepted)?
+    let failures = grouping::first_group(&Run::read(&spec.run)?, &accepted)?
         .map(|group| group.signatures())
         .unwrap_or_default();
     let goal = ShrinkTarget { failures, accepted, needs: FaultsAndSettings::default() };
@@ -286,7 +288,7 @@ pub fn shrink(runs: &ChildRuns, spec: &ShrinkSpec, progress: Verbosity) -> anyho
     let result = judge.measure_failure_rate(&smallest, spec.runs);
     let mut scenario = match judge.first_failed.as_ref().or(run.as_ref()) {
         Some(failed) => {
-            let mut test = KeptTest::of_run(failed, &goal.failures)?;
+            let mut test = KeptTest::of_run(&Run::read(failed)?, &goal.failures)?;
             // A simulated run fails every time with its own seed, which says nothing about others.
             let rate = Rate {
                 failed: result.failed as u32,

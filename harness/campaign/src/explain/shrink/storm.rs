@@ -14,9 +14,9 @@ use nemesis::fault::fault_kind;
 use nemesis::faults::STORM_STEPS;
 use nemesis::spec::{FaultSpec, Target};
 use record::FaultRecord;
-use report::recorded_run;
 use runner::failure::Signature;
-use runner::run::{RunSpec, detection};
+use runner::run::Run;
+use runner::run::RunSpec;
 use runner::scenario::{self, Step};
 use tracer::storms::DOWN;
 use workloads::plural::format_count;
@@ -39,7 +39,8 @@ pub(super) fn reduce(
 ) -> anyhow::Result<Option<PathBuf>> {
     let (mut spec, mut run) = (spec.clone(), run.to_owned());
     while let Some((storm, failover)) = last_storm(&spec) {
-        let span = detection::find(&run, failure).and_then(|it| it.span);
+        let recorded = Run::read(&run)?;
+        let span = recorded.find(failure).and_then(|it| it.span.exact());
         let end = span.map(|it| whole_milliseconds(Duration::from_nanos(it.end) + failover / 2));
         if let Some(end) = end
             .filter(|end| (storm.at + failover..storm.end().saturating_sub(failover)).contains(end))
@@ -50,7 +51,7 @@ pub(super) fn reduce(
             continue;
         }
         // The time may run out during the next tries, and a reader needs the decisions.
-        let steps = unrolled(spec.clone(), &recorded_run::faults(&run)?);
+        let steps = unrolled(spec.clone(), &recorded.faults);
         let count = format_count(steps.steps.len() as u64, "step");
         tried.try_seeds(&format!("the storm as {count}"), &steps, 0);
 

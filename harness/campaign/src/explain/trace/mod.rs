@@ -14,13 +14,15 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use record::program;
 use report::files;
-use report::recorded_run::{self, RecordedRun};
+use report::recorded_run::RecordedRun;
 use report::trace::{self, Trace};
 use runner::failure::FaultEffects;
+use runner::run::Run;
+use runner::run::RunSpec;
 use runner::run::records::own_files;
 use runner::run::spec::observation;
 use runner::run::spec::observation::Observation;
-use runner::run::{RunSpec, detection};
+use runner::run::story::shown;
 use runner::scenario::triggered_at;
 use tracer::events::{Observed, PACKETS};
 
@@ -50,12 +52,13 @@ pub(crate) fn replay_and_trace(
     folder: &Path,
     moments: &[Moment],
 ) -> anyhow::Result<Option<Trace>> {
-    let run = RecordedRun::read(folder)?;
-    let spec = RunSpec::from_run(folder)?
-        .observe(Observation { has_details: true, ..Observation::default() });
+    let whole = Run::read(folder)?;
+    let run = whole.recorded()?;
+    let spec =
+        whole.spec()?.clone().observe(Observation { has_details: true, ..Observation::default() });
     let work = folder.join("trace");
     let _lock = FolderLock::create(&work)?;
-    let without = without_last_triggered(&spec, &run);
+    let without = without_last_triggered(&spec, run);
     let mut requests = [spec]
         .into_iter()
         .chain(without)
@@ -68,7 +71,7 @@ pub(crate) fn replay_and_trace(
     }
     let trace = (!pool.is_stopped()).then(|| {
         let (same, observed) = records(&replays[0])?;
-        if RecordedRun::read(same)?.events != run.events {
+        if same.recorded()?.events != run.events {
             bail!(
                 "the replay produced a different history\n\
                  hint: restore any file that has changed since the run; `{} replay` names the \
@@ -76,22 +79,23 @@ pub(crate) fn replay_and_trace(
                 program::command()
             );
         }
-        own_files::move_in(&same.join(PACKETS), &folder.join(PACKETS))
+        own_files::move_in(&same.folder().join(PACKETS), &folder.join(PACKETS))
             .context("cannot save the packet capture")?;
         let without = replays.get(1).and_then(|replay| {
             let outcome = replay.evidence_of_history(FaultEffects::Optional);
             let (_, observed) = records(replay).ok()?;
             Some(ReplayWithoutLastFault { outcome: outcome.to_string(), observed })
         });
-        Ok(panels::trace(&run, &detection::shown(folder), &observed, without.as_ref(), moments))
+        Ok(panels::trace(run, &shown::failures(&whole), &observed, without.as_ref(), moments))
     });
     own_files::delete_recorded_files(&work)?;
     trace.transpose()
 }
 
-fn records(replay: &ChildRun) -> anyhow::Result<(&Path, Observed)> {
-    let folder = replay.folder_with_results()?;
-    Ok((folder, observation::observed(folder)?))
+fn records(replay: &ChildRun) -> anyhow::Result<(&Run, Observed)> {
+    let run = replay.with_results()?;
+    let folder = run.folder();
+    Ok((run, observation::observed(folder)?))
 }
 
 /// The run's options without the last event-triggered step that fired. `None` if no such step fired.
@@ -106,8 +110,13 @@ fn without_last_triggered(spec: &RunSpec, run: &RecordedRun) -> Option<RunSpec> 
 /// Writes the trace into the folder of its run, and rewrites the run's report to include it.
 pub(crate) fn publish(folder: &Path, trace: &Trace) -> anyhow::Result<()> {
     own_files::write_json(&folder.join(trace::FILE), trace)?;
-    let run = RecordedRun::read(folder)?;
-    let results = recorded_run::results(folder)?;
-    files::write_report(folder, &run, &results, &detection::shown(folder), own_files::write)?;
+    let run = Run::read(folder)?;
+    files::write_report(
+        folder,
+        run.recorded()?,
+        run.checked()?,
+        &shown::failures(&run),
+        own_files::write,
+    )?;
     Ok(())
 }

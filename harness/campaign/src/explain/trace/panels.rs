@@ -9,7 +9,6 @@ use report::log_text::log_text;
 use report::recorded_run::RecordedRun;
 use report::trace::{Panel, Row, RowKind, Strike, Trace};
 use report::words::{self, format_time};
-use runner::run::logs::node_logs;
 use tracer::events::{Call, Event, Kind, Message, Observed};
 use tracer::functions;
 use workloads::checker::CounterexampleOperation;
@@ -130,7 +129,7 @@ fn message_row(message: &Message) -> Option<Row> {
 
 /// The event that triggered this fault, if an event did.
 fn triggering_event<'a>(fault: &FaultRecord, observed: &'a Observed) -> Option<&'a Event> {
-    let began = fault.installed_time.filter(|_| fault.parameters.get(EVENT).is_some())?;
+    let began = fault.in_force().filter(|_| fault.parameters.get(EVENT).is_some())?.start;
     observed.events.iter().rfind(|event| event.is_struck && event.time <= began.cast_signed())
 }
 
@@ -140,7 +139,7 @@ fn fault_rows(fault: &FaultRecord, observed: &Observed) -> impl Iterator<Item = 
         event.map(|event| event.node).or(fault.targets.first().map(|node| node.0)).unwrap_or(0);
     let row = move |time, text, stack| Row { time, node, kind: RowKind::Fault, text, stack };
     let stack = event.map(callers).unwrap_or_default();
-    let began = fault.installed_time.map(|time| row(time, fault.description.clone(), stack));
+    let began = fault.in_force().map(|span| row(span.start, fault.description.clone(), stack));
     let healed = fault
         .healed_time
         .map(|time| row(time, format!("healed: {}", fault.description), Vec::new()));
@@ -168,14 +167,10 @@ fn operation_rows(operation: &CounterexampleOperation, title: &str) -> impl Iter
 }
 
 /// The moment at which a node failed, or from which the cluster should have recovered.
-fn failure_of_nodes(run: &RecordedRun, observed: &Observed) -> Option<Moment> {
-    let finding = run.facts.node_findings.first().map_or("", String::as_str);
-    let is_cause = |event: &&Event| {
-        event.kind == Kind::Log && node_logs::finding_quotes_line(finding, &event.name)
-    };
-    let logged = observed.events.iter().find(is_cause).and_then(|event| event.time.try_into().ok());
+fn failure_of_nodes(run: &RecordedRun, failures: &[ShownFailure]) -> Option<Moment> {
+    let of_nodes = failures.iter().filter(|it| it.example.is_none() && !it.is_consequence);
     let unrecovered = run.facts.final_heal.filter(|_| run.facts.recovery.is_none());
-    logged
+    (of_nodes.filter_map(|it| it.times.shown).min())
         .map(|time| Moment::new(time, "The failure of a node"))
         .or(unrecovered.map(|time| Moment::new(time, "The end of the faults")))
 }
@@ -283,13 +278,12 @@ pub(super) fn trace(
     let ends = examples.iter().filter_map(|ShownFailure { title, times, .. }| {
         Some(Moment::new(times.shown?, &format!("The end of the counterexample “{title}”")))
     });
-    let violations = Vec::from_iter(ends.chain(failure_of_nodes(run, observed)));
+    let violations = Vec::from_iter(ends.chain(failure_of_nodes(run, failures)));
     let triggered = triggered_faults(run, observed, &events, without);
 
-    let signs = failures.iter().filter_map(|it| it.times.first_missed);
-    let first_sign = violations.iter().map(|it| it.time).chain(signs).min();
+    let first_sign = violations.iter().map(|it| it.time).min();
     let mut began: Vec<u64> = match triggered.as_slice() {
-        [] => run.faults.iter().filter_map(|fault| fault.installed_time).collect(),
+        [] => run.faults.iter().filter_map(|fault| Some(fault.in_force()?.start)).collect(),
         triggered => triggered.iter().map(|triggered| triggered.fault.time).collect(),
     };
     began.retain(|time| first_sign.is_none_or(|sign| *time <= sign));

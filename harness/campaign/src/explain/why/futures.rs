@@ -120,7 +120,7 @@ impl BranchRunner<'_> {
             if run.interrupted {
                 return self.pool.cancel(Signal::SIGKILL).map(|()| None).map_err(Into::into);
             }
-            let observed = observation::observed(run.folder_with_results()?)?;
+            let observed = observation::observed(run.with_results()?.folder())?;
             let outcome = self.oracle.classify_run(&run.evidence());
             run.remove();
             let Some(names) = &names else {
@@ -211,9 +211,9 @@ impl BranchRunner<'_> {
 
     /// The outcome of a branch. Fails if the branch does not repeat the original run up to its branching point.
     fn outcome(&self, at: u64, run: &ChildRun) -> anyhow::Result<OracleAnswer> {
-        let folder = run.folder_with_results()?;
+        let history = &run.with_results()?.recorded()?.events;
         let past = self.original.events.partition_point(|event| event.time < at);
-        if !RecordedRun::read(folder)?.events.starts_with(&self.original.events[..past]) {
+        if !history.starts_with(&self.original.events[..past]) {
             bail!(
                 "the run does not repeat up to {}\nhint: restore any file that has changed since the run, \
                  or give --adapter with a copy; `{} replay` names the first difference",

@@ -30,10 +30,10 @@ use anyhow::bail;
 use clap::Args;
 use platform::output;
 use report::exit_code::Tally;
-use report::recorded_run::{self, RecordedRun};
 use report::trace::{Contrast, Trace};
 use report::{node_log, words};
 use runner::failure::{FaultEffects, Signature};
+use runner::run::Run;
 use runner::run::prepare::refusals;
 use runner::run::records::own_files;
 use runner::run::simulation::repetition;
@@ -125,10 +125,10 @@ pub fn why(runs: &ChildRuns, spec: &WhySpec, progress: Verbosity) -> anyhow::Res
     let Some(folder) = run_to_explain(runs, &spec.run, &rerun, progress)? else {
         return Ok(Explained::new(runs, None, None, "unknown: it was stopped\n".to_owned()));
     };
-    let original = RecordedRun::read(&folder)?;
-    let results = recorded_run::results(&folder)?;
+    let run = Run::read(&folder)?;
+    let (original, results) = (run.recorded()?, run.checked()?);
     let accepted = rerun::accepted_findings_for(&folder)?;
-    let Some(group) = grouping::first_group(&folder, &accepted)? else {
+    let Some(group) = grouping::first_group(&run, &accepted)? else {
         bail!(BadUsage(format!(
             "{} is not an invalid run, so there is no violation to explain",
             folder.display()
@@ -150,14 +150,14 @@ pub fn why(runs: &ChildRuns, spec: &WhySpec, progress: Verbosity) -> anyhow::Res
     let unchanged = rerun::read_original_spec(&folder)?;
     repetition::warn_of_changes(&folder, unchanged.adapter.as_deref());
 
-    let span = &group.lead.span;
+    let span = group.lead.span.exact();
     let mut futures = BranchRunner {
         folder: &folder,
         spec: unchanged,
         progress,
         count: spec.futures,
         pool: Pool::new(runs, rerun.jobs),
-        original: &original,
+        original: original,
         oracle: &oracle,
         first_moments: span.iter().flat_map(|it| [it.end + bisect::PRECISION, it.start]).collect(),
         deadline,
@@ -189,7 +189,7 @@ pub fn why(runs: &ChildRuns, spec: &WhySpec, progress: Verbosity) -> anyhow::Res
     let logs = node_log::of_run(&folder, &original.facts);
     let branches = spec.futures + contrast.as_ref().map_or(0, |_| futures::CONFIRMATIONS);
     let finding = events::Conclusion { bounds, branches, is_moment: contrast.is_some() };
-    let mut text = events::explain(&original, &results, &logs, finding);
+    let mut text = events::explain(original, results, &logs, finding);
     text.extend(contrast.iter().map(contrast_lines));
     let no_return = bounds.avoidable.map(|time| Moment::new(time, NO_RETURN));
     let mut report = None;
@@ -220,7 +220,7 @@ fn run_to_explain(
     let out = run.join(FOLDER).join("with-adapter");
     let request = Request::of_steps(&rerun.spec, &out)?;
     let Some(again) = Pool::new(runs, 1).one((), request)? else { return Ok(None) };
-    let folder = again.folder_with_results()?.to_owned();
+    let folder = again.with_results()?.folder().to_owned();
     progress.note(&format!(
         "with this adapter the run is {}",
         again.evidence_of_history(FaultEffects::Required)

@@ -11,8 +11,10 @@ use report::log_text::log_text;
 use report::node_log::{self, Level, LineKind, LogLine};
 use report::recorded_run::RecordedRun;
 use report::words;
-use runner::failure::{CRASH, Failure};
+use runner::failure::{Kind, Stack};
+use runner::node_journal::{self, Change, NodeEvent};
 use runner::run::logs::node_logs;
+use runner::run::story::Story;
 use workloads::history::{Event, EventKind};
 
 use super::service_clues;
@@ -50,20 +52,17 @@ pub(super) struct FailureContext {
 }
 
 impl FailureContext {
+    /// `run` is the story's run with its history, and `stack` that of the thread which crashed or spun.
     pub(super) fn new(
-        folder: &Path,
+        story: &Story<'_>,
         run: &RecordedRun,
-        failure: &Failure,
+        stack: Option<&Stack>,
         usual: &UsualLines,
     ) -> FailureContext {
-        let end = failure.span.as_ref().map_or(run.facts.end, |span| span.end);
+        let (folder, failure) = (story.run.folder(), story.failure);
+        let end = if story.act.is_some() { story.moment } else { run.facts.end };
         let kinds = node_log::kinds(folder, &run.facts, end);
-        let begun =
-            run.faults.iter().filter(|fault| fault.installed_time.is_some_and(|time| time <= end));
-        let targets = begun
-            .max_by_key(|fault| fault.installed_time)
-            .into_iter()
-            .flat_map(|fault| &fault.targets);
+        let targets = story.faults.last().into_iter().flat_map(|fault| &fault.targets);
         let concerned: Vec<String> =
             failure.node.iter().chain(targets).map(ToString::to_string).collect();
         // A node that restarts prints its configuration again, and those lines would look rare.
@@ -75,21 +74,15 @@ impl FailureContext {
         // Among several services, the target of the last fault says little.
         let has_services = run.info.services_text().is_some();
         let node = concerned.first().filter(|_| failure.node.is_some() || !has_services);
-        let last = node.and_then(|node| match failure.check.name.as_str() {
-            CRASH => at_crash(folder, node, failure).or_else(|| end_of_log(folder, node)),
-            _ => last_lines(&kinds, node)
-                .or_else(|| failure.span.is_none().then(|| end_of_log(folder, node))?),
+        let last = node.and_then(|node| {
+            (at_failure(story).or_else(|| last_lines(&kinds, node)))
+                .or_else(|| story.act.is_none().then(|| end_of_log(folder, node))?)
         });
         let further = match has_services {
-            true => service_clues::unusual_lines(
-                folder,
-                run,
-                &node_log::of_run(folder, &run.facts),
-                end,
-            ),
+            true => service_clues::unusual_lines(story, &node_log::of_run(folder, &run.facts), end),
             false => unusual_lines(&unusual, &concerned, usual, last.as_ref()),
         };
-        let stack = failure.stack.as_ref().filter(|stack| !stack.lines.is_empty());
+        let stack = stack.filter(|stack| !stack.lines.is_empty());
         let heading = "The stack of the thread".to_owned();
         let stack = stack.map(|it| Excerpt { heading, lines: it.lines.clone(), marked: None });
         FailureContext {
@@ -99,19 +92,21 @@ impl FailureContext {
                 .chain(last)
                 .chain(further)
                 .collect(),
-            client_error: client_error(run, node, failure),
+            client_error: client_error(run, node, story),
             leaders: leaders(run, end),
         }
     }
 }
 
-/// The excerpt of the log of `node` around the message of `crash`, including the stack trace.
-fn at_crash(folder: &Path, node: &str, crash: &Failure) -> Option<Excerpt> {
-    let mut lines = node_logs::excerpt(folder, crash)?;
-    let quoted = lines
-        .iter()
-        .position(|line| node_logs::finding_quotes_line(crash.sentence(), line))
-        .unwrap_or(0);
+/// The excerpt of a node's log around the line that reports its failure, including the stack trace.
+fn at_failure(story: &Story<'_>) -> Option<Excerpt> {
+    let (node, offset) = (story.failure.node?, story.failure.logged_line()?.offset);
+    let events = node_journal::of_node(story.run.journal(), node);
+    let starts = events.filter(|it| matches!(it.change, Change::Started)).map(|it| it.log_length);
+    let process = starts.clone().filter(|it| *it <= offset).max().unwrap_or(0)
+        ..starts.filter(|it| *it > offset).min().unwrap_or(u64::MAX);
+    let log = node_logs::path(story.run.folder(), node);
+    let (mut lines, quoted) = node_logs::excerpt(&log, process, offset)?;
     let traceback = lines[..quoted].iter().rposition(|line| line.starts_with("Traceback"));
     let is_in_stack = quoted > 0 && lines[quoted - 1].starts_with(char::is_whitespace);
     let first =
@@ -230,12 +225,21 @@ fn leaders(run: &RecordedRun, end: u64) -> Vec<String> {
     earlier.into_iter().chain(last.iter().map(line)).collect()
 }
 
-/// Describes the last client error on `node`, or on any node if that is `None`. For a wrong answer,
-/// only errors up to that answer count; a crash causes its errors afterwards. A correct "no", such
-/// as that of a `cas`, is not an error.
-fn client_error(run: &RecordedRun, node: Option<&String>, failure: &Failure) -> Option<String> {
-    let wrong = failure.span.as_ref().filter(|_| !failure.operations().is_empty());
-    let end = wrong.map_or(u64::MAX, |span| span.end);
+/// Describes the last client error on `node`, or on any node if that is `None`, up to the failure. A crash causes
+/// its errors afterwards, so those count until its node starts again or the next fault begins. A correct "no",
+/// such as that of a `cas`, is not an error.
+fn client_error(run: &RecordedRun, node: Option<&String>, story: &Story<'_>) -> Option<String> {
+    let end = match story.failure.kind {
+        Kind::Crash(_) | Kind::Logged(_) => {
+            let is_restart = |it: &&NodeEvent| {
+                Some(it.node) == story.failure.node && matches!(it.change, Change::Started)
+            };
+            let restarts = story.run.journal().iter().filter(is_restart).filter_map(|it| it.time);
+            let faults = story.later_faults.iter().filter_map(|fault| fault.install_began());
+            restarts.chain(faults).filter(|time| *time > story.moment).min().unwrap_or(u64::MAX)
+        }
+        _ => story.moment,
+    };
     let errors = || {
         run.events
             .iter()

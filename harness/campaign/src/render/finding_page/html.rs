@@ -22,6 +22,10 @@ pub(super) fn render(report: &BugReport<'_>) -> String {
                 p.note { "Repeat it in the project that made these results, or " a href="#reproduction" { "elsewhere" } ":" }
                 div.command { code { (words_apart(&report.command(Some(file)))) } }
             }
+            p.note {
+                a href={ (report.number) ".md" } { "Bug report in Markdown" }
+                @if report.has_scenario_file() { " · " a href={ (report.number) ".toml" } { "Scenario" } }
+            }
             @for remark in report.remarks() { div.callout { (with_code(&remark)) } }
         }
         (first_screen(report))
@@ -48,7 +52,7 @@ fn first_screen(report: &BugReport<'_>) -> Markup {
                 (drawing)
             }
             @if let Some(folder) = &report.finding.smallest.run.folder {
-                p { (run.failure.times(&run.recorded.faults).links(&format!(".{}", report_link(folder)))) }
+                p { @if let Some(sentence) = run.story.circumstances() { (with_code(&sentence)) " " } (run.story.times().links(&format!(".{}", report_link(folder)))) }
             }
             div.clues {
                 div { (faults(report, run)) }
@@ -58,8 +62,8 @@ fn first_screen(report: &BugReport<'_>) -> Markup {
     }
 }
 
-fn faults(report: &BugReport<'_>, run: &ShownRun) -> Markup {
-    let faults = run.faults();
+fn faults(report: &BugReport<'_>, run: &ShownRun<'_>) -> Markup {
+    let faults = run.story.fault_lines();
     html! {
         h3 { "Faults" }
         @if !faults.is_empty() || report.finding.required_faults_and_settings().is_some() { p { (report.needs()) } } @else { p { "None." } }
@@ -117,7 +121,7 @@ fn details(report: &BugReport<'_>) -> Markup {
     }
 }
 
-fn steps(report: &BugReport<'_>, run: &ShownRun) -> Markup {
+fn steps(report: &BugReport<'_>, run: &ShownRun<'_>) -> Markup {
     html! {
         section {
             h2 { "Steps to reproduce" }
@@ -147,7 +151,7 @@ fn reproduction(report: &BugReport<'_>) -> Markup {
     html! {
         section #reproduction {
             h2 { "Reproduction" }
-            p { (report.instructions()) }
+            p { (with_code(&report.instructions())) }
             div.command { code { (words_apart(&report.command(None))) } }
             @if let Some(run) = &report.run { div.scroll { pre { (run.scenario_text()) } } }
             @if let Some(folder) = &report.finding.smallest.run.folder {

@@ -31,6 +31,7 @@ pub(super) fn render(report: &BugReport<'_>, edition: Edition) -> JobSummary {
     report.remarks().iter().for_each(|remark| text.paragraph(remark));
     let shown = report.shown;
     text.paragraph(&report.conclusion());
+    report.run.iter().flat_map(|run| run.story.circumstances()).for_each(|it| text.paragraph(&it));
     let facts = report.facts.iter().map(|fact| format!("{:<9} {}", fact.name, fact.value));
     block(&mut text, "Version and settings", &facts.collect::<Vec<_>>());
     report.run.iter().for_each(|run| add_steps(&mut text, report, run));
@@ -43,7 +44,7 @@ pub(super) fn render(report: &BugReport<'_>, edition: Edition) -> JobSummary {
     block(&mut text, "Observation", &observation);
     if let Some(run) = &report.run {
         run.verification().into_iter().for_each(|sentence| text.paragraph(sentence));
-        let picture = sketch::draw_timeline(&run.failure, &run.results.fault_windows);
+        let picture = sketch::draw_timeline(run.failure, &run.results.fault_windows);
         block(&mut text, "Order of events", &picture);
         block(&mut text, "Leaders", &run.clues.leaders);
         run.clues.logs.iter().for_each(|log| block(&mut text, &log.heading, &log.lines));
@@ -75,7 +76,7 @@ pub(super) fn render(report: &BugReport<'_>, edition: Edition) -> JobSummary {
     text
 }
 
-fn add_steps(text: &mut JobSummary, report: &BugReport<'_>, run: &ShownRun) {
+fn add_steps(text: &mut JobSummary, report: &BugReport<'_>, run: &ShownRun<'_>) {
     text.heading("Steps to reproduce");
     text.paragraph(&report.needs());
     text.numbered(&run.steps.list);

@@ -9,46 +9,37 @@ mod clues;
 mod html;
 mod markdown;
 mod service_clues;
+mod shown_run;
 mod sketch;
-mod steps;
 
 use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
-use record::{FaultOutcome, program};
-use report::recorded_run::RecordedRun;
-use report::results::{ADAPTER_FILE, REQUESTS, Results, RunInfo};
+use record::program;
 use report::trace::{Row, Trace};
-use report::{disk_losses, recorded_run, words};
-use runner::failure::{Failure, RECOVERY, START};
-use runner::run::detection;
+use report::words;
+use runner::failure::{RECOVERY, START};
+use runner::run::Run;
+use runner::run::command_line;
 use runner::run::records::machine_paths::MachinePaths;
 use runner::run::records::own_files;
 use runner::run::records::recorded_images;
 use runner::run::spec::DEFAULT_SYSTEM;
-use runner::run::{combined, command_line};
 use runner::scenario::{Identity, Scenario};
-use systems::start_script;
-use workloads::registry;
 
-use self::clues::FailureContext;
 use self::markdown::Edition;
-use self::steps::Steps;
+use self::shown_run::{ShownRun, version};
 use crate::acceptance::EntrySignatures;
 use crate::evaluation::{Campaign, Evaluation, FailureAge, finding_file};
 use crate::executor::exported::complete_report;
 use crate::executor::redaction::Redactor;
 use crate::explain::kept_test::{self, KeptTest};
 use crate::grouping::Finding;
-use crate::outcome::{RunFailure, STORE_SIMULATION, ShrinkStage, UsualLines};
+use crate::outcome::{RunFailure, RunOutcome, STORE_SIMULATION, ShrinkStage};
 use crate::stored::findings::FindingJson;
 
 const EXTENSIONS: [&str; 3] = ["html", "md", "toml"];
-/// The options of a run that change the system under test or its promise, and are therefore listed on the page.
-const SETTINGS: [&str; 8] =
-    ["settings", "snapshot-entries", "read-mode", "judge-as", "property", "fsync", "shards", "bug"];
-
 /// Maximum number of lost files that a page names at its top.
 const LOST_FILES_MAX: usize = 3;
 
@@ -67,7 +58,7 @@ struct BugReport<'a> {
     system: String,
     facts: Vec<PageFact>,
     /// `None` for a finding in the store's simulation, and if the files of the run are gone.
-    run: Option<ShownRun>,
+    run: Option<ShownRun<'a>>,
     /// The path of `N.toml` relative to the working directory. `None` if the file is elsewhere.
     scenario_file: Option<PathBuf>,
     trace: Trace,
@@ -79,20 +70,6 @@ struct BugReport<'a> {
 struct PageFact {
     name: &'static str,
     value: String,
-}
-
-/// The parts of a finding's page that are read from the files of its smallest run.
-struct ShownRun {
-    recorded: RecordedRun,
-    results: Results,
-    failure: Failure,
-    clues: FailureContext,
-    steps: Steps,
-    /// Each node with the shell script that starts it. Runs of earlier releases have none.
-    start_scripts: Vec<(String, String)>,
-    scenario: Scenario,
-    /// Whether the system could not keep up with the load even without faults.
-    is_overloaded: bool,
 }
 
 /// Writes the files of a campaign's findings, and skips the findings that have not changed.
@@ -132,15 +109,18 @@ impl FindingPages {
             if *written == content {
                 continue;
             }
-            let mut report =
-                BugReport::new(root, number, finding, evaluation, &campaign.usual_lines);
+            let read = |run: &RunOutcome| Run::read(&root.join(run.folder.as_ref()?)).ok();
+            let run = read(&finding.smallest.run);
+            let shown = run
+                .as_ref()
+                .and_then(|run| ShownRun::new(run, finding, evaluation, &campaign.usual_lines));
+            let mut report = BugReport::new(root, number, finding, shown);
             report.rare = rare_calls(&report.trace);
             report.write(root)?;
             // A cluster that did not start has no results to show, but still needs a scenario for `accept`.
-            let unstarted =
-                finding.example.run.folder.as_ref().filter(|_| finding.signature().check == START);
-            if let Some(scenario) =
-                unstarted.and_then(|run| kept_test(&root.join(run), finding, evaluation))
+            if finding.signature().check == START
+                && let Some(run) = read(&finding.example.run)
+                && let Some(scenario) = kept_test(&run, finding, evaluation)
             {
                 own_files::write(
                     &root.join(finding_file(number, "toml")),
@@ -162,9 +142,9 @@ impl FindingPages {
     }
 }
 
-/// The scenario of the run in `folder`, with the failures that `accept` should list for `finding`. These
+/// The scenario of `run`, with the failures that `accept` should list for `finding`. These
 /// are the failures of all its runs, except those that belong to another finding.
-fn kept_test(folder: &Path, finding: &Finding, evaluation: &Evaluation) -> Option<Scenario> {
+fn kept_test(run: &Run, finding: &Finding, evaluation: &Evaluation) -> Option<Scenario> {
     let mut named = EntrySignatures::default();
     named.add(std::slice::from_ref(finding.signature()));
     for occurrence in &finding.occurrences {
@@ -181,7 +161,7 @@ fn kept_test(folder: &Path, finding: &Finding, evaluation: &Evaluation) -> Optio
         named.add(&Vec::from_iter(own.cloned()));
     }
     let mut test =
-        KeptTest::of_run(folder, &[&named.failures[..], &named.consequences].concat()).ok()?;
+        KeptTest::of_run(run, &[&named.failures[..], &named.consequences].concat()).ok()?;
     test.finding = Identity {
         title: finding.title(),
         fixed_settings: finding.trigger.clone().unwrap_or_default().untested,
@@ -197,137 +177,15 @@ fn kept_test(folder: &Path, finding: &Finding, evaluation: &Evaluation) -> Optio
     Some(test.into_scenario())
 }
 
-impl ShownRun {
-    fn read(
-        folder: &Path,
-        finding: &Finding,
-        evaluation: &Evaluation,
-        usual: &UsualLines,
-    ) -> Option<ShownRun> {
-        let recorded = RecordedRun::read(folder).ok()?;
-        let results = recorded_run::results(folder).ok()?;
-        let mut failure = detection::find(folder, &finding.signature().in_any_workload())?;
-        failure.stack = failure.stack.or_else(|| finding.explanation.stack.clone());
-        let mut scenario = kept_test(folder, finding, evaluation)?;
-        scenario.about = finding.title();
-        let clues = FailureContext::new(folder, &recorded, &failure, usual);
-        let metrics = recorded_run::metrics(folder).ok().flatten();
-        let is_overloaded = metrics.is_some_and(|metrics| metrics.is_overloaded());
-        let steps = Steps::new(&recorded, &failure, &finding.smallest.primary().guarantee);
-        let script = |number| {
-            let node = format!("n{number}");
-            let path = folder.join("nodes").join(&node).join(start_script::FILE);
-            Some((node, std::fs::read_to_string(path).ok()?))
-        };
-        let start_scripts = (1..=recorded.info.nodes).filter_map(script).collect();
-        Some(ShownRun {
-            recorded,
-            results,
-            failure,
-            clues,
-            steps,
-            start_scripts,
-            scenario,
-            is_overloaded,
-        })
-    }
-
-    /// What the clients do, and which requests of the system that means.
-    fn requests(&self) -> Vec<String> {
-        let info = &self.recorded.info;
-        let described = info.options[ADAPTER_FILE][REQUESTS].as_array().into_iter().flatten();
-        let workloads = combined::workload_names(&info.workload).flat_map(registry::workload);
-        let purposes = workloads.filter(|it| !it.about.is_empty()).map(|workload| {
-            let about = workload.about.split(" Finds ").next().unwrap_or_default();
-            format!("The workload `{}`: {about}", workload.name)
-        });
-        purposes.chain(described.filter_map(|it| it.as_str().map(str::to_owned))).collect()
-    }
-
-    fn facts(&self, needs_posix: bool) -> Vec<PageFact> {
-        let RecordedRun { info, faults, .. } = &self.recorded;
-        let fact = |name, value| PageFact { name, value };
-        let rate = self.scenario.options.get("rate").unwrap_or_default();
-        let mut facts = vec![fact("System", version(info))];
-        let images = recorded_images::of_run(info);
-        facts.extend(images.map(|(source, digest)| fact("Image", format!("{source}, {digest}"))));
-        facts.push(fact("Settings", settings(info)));
-        facts.push(fact("Workload", format!("{}, {rate} operations a second", info.workload)));
-        let model = match needs_posix {
-            true => {
-                Some("needs the disk model posix: the same scenario passed under ext4".to_owned())
-            }
-            false => disk_losses::describe_disk_model(faults),
-        };
-        facts.extend(model.map(|model| fact("Disks", format!("It {model}."))));
-        let zero = Some(self.recorded.facts.describe_time_zero()).filter(|it| !it.is_empty());
-        facts.extend(zero.map(|zero| fact("Times", zero)));
-        facts
-    }
-
-    /// What the verifier says about the counterexample. `None` unless the failure has one in the history.
-    fn verification(&self) -> Option<&'static str> {
-        let is_of_history =
-            self.failure.signature.workload.is_some() && !self.failure.operations().is_empty();
-        is_of_history.then(|| report::html::verification(self.failure.is_verified))
-    }
-
-    /// One line of text for each fault that was injected, sorted by time.
-    fn faults(&self) -> Vec<String> {
-        let records = self.recorded.faults.iter();
-        let mut began: Vec<_> =
-            records.filter_map(|fault| Some((fault.installed_time?, fault))).collect();
-        began.sort_by_key(|(time, _)| *time);
-        let lines = began.into_iter().map(|(time, fault)| {
-            let end = fault.healed_time.map_or("the end".to_owned(), words::format_time);
-            let doubt =
-                if fault.outcome == FaultOutcome::Indeterminate { " (not confirmed)" } else { "" };
-            format!("{} to {end}: {}{doubt}", words::format_time(time), fault.description)
-        });
-        lines.collect()
-    }
-
-    /// The scenario as the page prints it. Another machine finds the programs on its own PATH.
-    fn scenario_text(&self) -> String {
-        let mut scenario = Scenario::clone(&self.scenario);
-        scenario.options.unset("search-path");
-        scenario.text()
-    }
-}
-
-/// The name and version of the system. In an upgrade test, either version may have the defect.
-fn version(info: &RunInfo) -> String {
-    let upgrade = if info.options["upgrade_to"].is_null() { "" } else { " or its upgrade" };
-    info.system_with_version() + upgrade
-}
-
-fn settings(info: &RunInfo) -> String {
-    let option = |name: &&str| {
-        let stored = name.replace('-', "_");
-        let value = Some(&info.options[&stored])
-            // Zero stands for the default of the system.
-            .filter(|value| !value.is_null() && **value != 0 && !info.ignores(&stored))?;
-        Some(format!("{name} {}", value.as_str().map_or_else(|| value.to_string(), str::to_owned)))
-    };
-    let services = info.services_text().map(|services| format!(" ({services})"));
-    let nodes = words::format_count(u64::from(info.nodes), "node") + &services.unwrap_or_default();
-    let all =
-        [nodes].into_iter().chain(SETTINGS.iter().filter_map(option)).chain(info.setup.clone());
-    all.collect::<Vec<_>>().join("; ")
-}
-
 impl BugReport<'_> {
     fn new<'a>(
         root: &Path,
         number: usize,
         finding: &'a Finding,
-        evaluation: &Evaluation,
-        usual: &UsualLines,
+        mut run: Option<ShownRun<'a>>,
     ) -> BugReport<'a> {
         let shown = finding.smallest.primary();
         let folder = finding.smallest.run.folder.as_ref().map(|folder| root.join(folder));
-        let mut run =
-            folder.as_ref().and_then(|folder| ShownRun::read(folder, finding, evaluation, usual));
         let trace = folder.as_deref().and_then(Trace::read).unwrap_or_default();
         let here = std::env::current_dir().unwrap_or_default();
         let scenario_file = here.join(root).join(finding_file(number, "toml"));
@@ -416,6 +274,11 @@ impl BugReport<'_> {
         DirBuilder::new().recursive(true).mode(0o700).create(complete.with_file_name(""))?;
         own_files::write(&complete, markdown::render(self, Edition::Complete).text().as_bytes())?;
         Ok(())
+    }
+
+    /// Whether [`BugReport::write`] writes `N.toml`.
+    fn has_scenario_file(&self) -> bool {
+        self.run.is_some() || !self.finding.smallest.run.plan.is_empty()
     }
 
     fn start_scripts(&self) -> &[(String, String)] {

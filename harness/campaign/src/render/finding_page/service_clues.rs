@@ -10,9 +10,9 @@ use platform::NodeId;
 use record::commands::CommandRecord;
 use report::assertions::Assertions;
 use report::node_log::{self, Level, LogLine};
-use report::recorded_run::RecordedRun;
 use report::{commands, words};
 use runner::failure::Failure;
+use runner::run::story::Story;
 
 use super::clues::Excerpt;
 
@@ -49,15 +49,9 @@ pub(super) fn command_output(folder: &Path, failure: &Failure) -> Vec<Excerpt> {
 
 /// One excerpt per service, with its errors and the lines unlike any that it logged before the
 /// first fault.
-pub(super) fn unusual_lines(
-    folder: &Path,
-    run: &RecordedRun,
-    lines: &[LogLine],
-    end: u64,
-) -> Vec<Excerpt> {
-    let begun =
-        run.faults.iter().filter_map(|fault| Some(fault.installed_time?.min(fault.planned_time)));
-    let healthy_until = begun.filter(|time| *time < end).min().unwrap_or(0);
+pub(super) fn unusual_lines(story: &Story<'_>, lines: &[LogLine], end: u64) -> Vec<Excerpt> {
+    let (folder, run) = (story.run.folder(), story.run);
+    let healthy_until = story.faults.first().and_then(|fault| fault.install_began()).unwrap_or(0);
     let of_service = |legend: &str| {
         let (service, nodes) = legend.split_once(": ")?;
         let nodes = Vec::from_iter(nodes.split(", "));

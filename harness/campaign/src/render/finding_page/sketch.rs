@@ -25,7 +25,7 @@ struct Bar {
 pub(super) fn draw_timeline(failure: &Failure, faults: &[FaultWindow]) -> Vec<String> {
     let operations = failure.operations();
     let Some(span) =
-        failure.span.clone().filter(|_| (1..=OPERATIONS_MAX).contains(&operations.len()))
+        failure.span.exact().filter(|_| (1..=OPERATIONS_MAX).contains(&operations.len()))
     else {
         return Vec::new();
     };

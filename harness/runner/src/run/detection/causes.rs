@@ -1,4 +1,4 @@
-//! Links the failures of nodes to the crash that caused them. Pure.
+//! Links failures to the crash that caused them. Pure.
 //!
 //! A panic often ends only one thread. The process then exits, spins, or stays alive without serving.
 //! Another node's failure is linked only if so many nodes have crashed that no majority is left. The links
@@ -8,17 +8,18 @@ use std::collections::BTreeMap;
 
 use record::NodeId;
 
-use crate::failure::{Failure, RECOVERY, Signature};
+use crate::failure::{Failure, Kind, RECOVERY, Signature};
 
-/// Sets [`Failure::caused_by`] of each endless loop and failed recovery in a run with this number of `nodes`.
+/// Sets [`Failure::caused_by`] of each endless loop, failed recovery and missed limit in a run with this number of `nodes`.
 pub fn link_to_crashes(failures: &mut [Failure], nodes: u16) {
+    link_missed_limits(failures);
     // The crash that has ended each node's last process, or else the first crash of that process.
-    let first = failures.iter().filter(|it| it.is_first_of_last_process);
-    let exits = failures.iter().filter(|it| it.exit.is_some());
+    let first = failures.iter().filter(|it| it.is_first_of_last_process());
+    let exits = failures.iter().filter(|it| it.final_exit().is_some());
     let crashes =
         first.chain(exits.clone()).filter_map(|it| Some((it.node?, it.signature.clone())));
     let crashes: BTreeMap<NodeId, Signature> = crashes.collect();
-    let exits = BTreeMap::from_iter(exits.filter_map(|it| it.node.zip(it.exit.clone())));
+    let exits = BTreeMap::from_iter(exits.filter_map(|it| it.node.zip(it.final_exit().cloned())));
     let is_majority = |count: usize| count * 2 >= usize::from(nodes);
 
     for failure in failures.iter_mut().filter(|it| it.signature.is_standstill()) {
@@ -40,6 +41,19 @@ pub fn link_to_crashes(failures: &mut [Failure], nodes: u16) {
             failure.signature.ended = Some(ended.clone());
             failure.signature.message = None;
         }
+    }
+}
+
+/// A node that is down for good misses limits on availability and recovery from then on.
+fn link_missed_limits(failures: &mut [Failure]) {
+    let lasting =
+        failures.iter().filter(|it| it.final_exit().is_some() || it.is_first_of_last_process());
+    let crashes = Vec::from_iter(lasting.map(|it| (it.span.start(), it.signature.clone())));
+    for limit in failures.iter_mut().filter(|it| matches!(it.kind, Kind::MissedLimit)) {
+        let earlier = crashes.iter().filter(|(time, _)| *time < limit.span.end());
+        limit.caused_by = earlier.map(|(_, crash)| crash.clone()).collect();
+        limit.caused_by.sort();
+        limit.caused_by.dedup();
     }
 }
 

@@ -1,55 +1,41 @@
-//! Reads the [`Evidence`] of a run from its files.
+//! The [`Evidence`] of a run.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 
 use nemesis::FaultClass;
 use record::FaultRecord;
 use report::checklist::{self, DISK_SPACE, DURABILITY, EXERCISED, WhenUnknown};
 use report::exit_code::Exit;
 use report::numbers::RecoveryOutcome;
-use report::recorded_run::{self, RecordedRun};
-use report::results::{ADAPTER_FILE, Results, RunInfo};
+use report::recorded_run::RecordedRun;
+use report::results::{ADAPTER_FILE, Results};
 use systems::own_load::is_final_check;
-use workloads::checker::{Check, Omission, Verdict, kinds};
+use workloads::checker::{Check, Omission, Verdict};
 use workloads::history::EventKind;
 
 use crate::failure::{
     AGREEMENT, COMMANDS, EarlyFailure, Evidence, Failure, FaultsAndSettings, HARNESS,
     InconclusiveCheck, InconclusiveKind, RECOVERY, RunConditions, Signature,
 };
+use crate::run::recorded::Run;
 use crate::run::records::{CHOSEN_SETTINGS, SETTINGS};
 use crate::run::spec::unusual::unusual_options;
-use crate::run::{RunSpec, combined, detection};
+use crate::run::combined;
 
-/// Whether the clients of the run in the folder `run` have begun to record operations.
-pub fn has_load(run: &Path) -> bool {
-    run.join("history.jsonl").metadata().is_ok_and(|history| history.len() > 0)
-}
-
-/// Whether the run in the folder `run` has stopped its nodes, so that only checking is left.
-pub fn has_ended(run: &Path) -> bool {
-    run.join("facts.json").exists()
-}
-
-/// Reads the [`Evidence`] of the finished run in the folder `run`. Fails if the run has no results,
-/// unless the reason is that its cluster did not start.
-pub fn of_run(run: &Path) -> Result<Evidence, recorded_run::ReadRunError> {
-    recorded_run::info(run)?;
-    match recorded_run::results(run) {
-        Ok(results) => Ok(read(run, Some(&results))),
-        // A cluster that did not start leaves no results.
-        Err(_) if detection::has_not_started(run) => Ok(read(run, None)),
-        Err(error) => Err(error),
+/// The [`Evidence`] of a finished `run`. Fails if the run has no results, unless the reason is that its cluster did
+/// not start.
+pub fn of_finished(run: &Run) -> anyhow::Result<Evidence> {
+    if !run.has_not_started() {
+        run.checked()?;
     }
+    Ok(of(run))
 }
 
-/// The evidence of the run in the folder `run`. `results` is `None` if the run was never checked.
-pub fn read(run: &Path, results: Option<&Results>) -> Evidence {
-    let faults = recorded_run::faults(run).unwrap_or_default();
-    let failures = detection::read(run);
+/// The evidence of `run`, which may never have been checked.
+pub fn of(run: &Run) -> Evidence {
+    let (faults, failures, results) = (&run.faults, run.failures(), run.results.as_ref());
     let mut inconclusive_checks = results.map(inconclusive_checks).unwrap_or_default();
-    if results.is_none() && detection::was_disk_too_full(run) {
+    if results.is_none() && run.was_disk_too_full() {
         let reason = report::withdrawal::DISK_TOO_FULL.to_owned();
         inconclusive_checks.push(InconclusiveCheck::new(
             InconclusiveKind::Undecided,
@@ -63,12 +49,11 @@ pub fn read(run: &Path, results: Option<&Results>) -> Evidence {
     {
         inconclusive.kind = InconclusiveKind::Undecided;
     }
-    let early = failures.iter().filter_map(|failure| early_failures(failure, &faults)).collect();
+    let early = failures.iter().filter_map(|failure| early_failures(failure, faults)).collect();
     let mut evidence = Evidence { early, ..Evidence::default() };
-    evidence.set_failures(&failures);
+    evidence.set_failures(failures);
     let failures = &mut evidence.failures;
-    let unhealed =
-        faults.iter().find(|fault| fault.installed_time.is_some() && fault.healed_time.is_none());
+    let unhealed = faults.iter().find(|fault| fault.was_injected() && fault.healed_time.is_none());
     let is_recovery = |failure: &Signature| failure.check == RECOVERY;
     if let Some(fault) = unhealed.filter(|_| failures.iter().any(is_recovery) && still_serves(run))
     {
@@ -104,40 +89,27 @@ pub fn read(run: &Path, results: Option<&Results>) -> Evidence {
             "the run failed, but its list of failures is empty".to_owned(),
         ));
     }
-    let conditions = recorded_run::info(run).map(|info| conditions(run, &info, &faults, results));
-    Evidence {
-        conditions: conditions.unwrap_or_default(),
-        inconclusive: inconclusive_checks,
-        ..evidence
-    }
+    Evidence { conditions: conditions(run), inconclusive: inconclusive_checks, ..evidence }
 }
 
 /// Records which fault classes had begun when `failure` happened. `None` if all classes of the run
 /// had begun, or if the time is unknown.
 fn early_failures(failure: &Failure, faults: &[FaultRecord]) -> Option<EarlyFailure> {
-    let first = failure.check.anomalies.first()?;
-    // The proofs of other anomalies may depend on operations after their examples.
-    let is_dated = failure.signature.check == AGREEMENT
-        || (kinds::is_general(&first.kind) || failure.signature.is_missing_write())
-            && !first.wrong.is_empty();
-    if !is_dated {
-        return None;
-    }
-    let moment = first.moment()?;
+    let moment = match failure.signature.check.as_str() {
+        AGREEMENT => failure.span.exact()?.end,
+        _ => failure.first_wrong_answer()?.end,
+    };
     let classes_by = |time: u64| {
-        // A fault may act between its planned time and the time of its record.
-        let begun = faults
-            .iter()
-            .filter(|it| it.installed_time.is_some_and(|at| at.min(it.planned_time) <= time));
+        let begun = faults.iter().filter(|fault| fault.had_begun_by(time));
         BTreeSet::from_iter(begun.filter_map(|fault| FaultClass::of(&fault.kind)))
     };
     let early = EarlyFailure { failure: failure.signature.clone(), faults: classes_by(moment) };
     (early.faults != classes_by(u64::MAX)).then_some(early)
 }
 
-/// Whether any operation succeeded after the final heal of the run in the folder `run`.
-fn still_serves(run: &Path) -> bool {
-    RecordedRun::read(run).is_ok_and(|run| {
+/// Whether any operation succeeded after the final heal of `run`.
+fn still_serves(run: &Run) -> bool {
+    run.recorded().is_ok_and(|run| {
         let healed = run.facts.final_heal.unwrap_or(u64::MAX);
         run.events.iter().any(|event| event.time > healed && event.kind == EventKind::Ok)
     })
@@ -145,8 +117,8 @@ fn still_serves(run: &Path) -> bool {
 
 /// Whether a test command hung: either a final check has no result, or another command timed out
 /// after the system should have recovered.
-fn has_hung_command(run: &Path) -> bool {
-    RecordedRun::read(run).is_ok_and(|RecordedRun { facts, events, .. }| {
+fn has_hung_command(run: &Run) -> bool {
+    run.recorded().is_ok_and(|RecordedRun { facts, events, .. }| {
         let due = facts.final_heal.unwrap_or(u64::MAX).saturating_add(facts.recovery_limit);
         let mut unanswered = events
             .iter()
@@ -205,25 +177,21 @@ fn inconclusive_checks(results: &Results) -> Vec<InconclusiveCheck> {
     of_harness.chain(results.checks.iter().filter_map(of_check)).collect()
 }
 
-fn conditions(
-    run: &Path,
-    info: &RunInfo,
-    faults: &[FaultRecord],
-    results: Option<&Results>,
-) -> RunConditions {
+fn conditions(run: &Run) -> RunConditions {
+    let Run { info, faults, results, .. } = run;
     let adapter_file = &info.options[ADAPTER_FILE];
-    let begun = faults.iter().filter(|fault| fault.installed_time.is_some());
+    let begun = faults.iter().filter(|fault| fault.was_injected());
     let kinds = BTreeSet::from_iter(begun.map(|fault| fault.kind.clone()));
     // Earlier releases recorded all settings, or only those that were given.
     let recorded =
         [&adapter_file[CHOSEN_SETTINGS], &adapter_file[SETTINGS], &info.options[SETTINGS]];
     let settings = recorded.into_iter().find_map(|it| it.as_str()).unwrap_or_default();
     let settings = settings.split(',').map(str::trim).filter(|setting| !setting.is_empty());
-    let options = RunSpec::from_run(run).map(|spec| unusual_options(&spec)).unwrap_or_default();
+    let options = run.spec().map(unusual_options).unwrap_or_default();
     let operations = results.iter().flat_map(|results| &results.operations);
     RunConditions {
         system: adapter_file["name"].as_str().unwrap_or(&info.system).to_owned(),
-        nodes: info.options["nodes"].as_u64().and_then(|nodes| nodes.try_into().ok()),
+        nodes: Some(info.nodes),
         had: FaultsAndSettings {
             faults: kinds.iter().filter_map(|kind| FaultClass::of(kind)).collect(),
             settings: settings.map(str::to_owned).chain(options).collect(),

@@ -67,10 +67,7 @@ pub(super) fn failure(entry: &Entry, node: NodeId, deed: &str, project: &Path) -
     let function = frame.map(|frame| frame.function).filter(|it| !it.is_empty());
     sentence.extend(function.map(|function| format!("{RAISED_IN}{function}]")));
     let signature = Signature { message, location, ..Signature::of_check(CRASH) };
-    Failure {
-        log_offset: Some(entry.first.offset),
-        ..Failure::new(signature, Some(node), sentence)
-    }
+    Failure::logged(signature, node, sentence, entry.first.offset)
 }
 
 /// The line without Java's `Exception in thread "main" `.

@@ -18,7 +18,8 @@ use systems::LogRules;
 use super::expected_errors::Expected;
 use super::node_logs::{RAISED_IN, tail};
 use super::{crash_report, excuses};
-use crate::failure::{CRASH, Failure, Signature, without_numbers};
+use crate::failure::{CRASH, Crash, Failure, Kind, Signature, without_numbers};
+use crate::node_journal::Exit;
 
 /// The file with the failures that were observed on the running nodes, such as crashes. A run
 /// without such failures does not have the file.
@@ -90,12 +91,14 @@ pub(in crate::run) fn of_node(
             }
             None if entry.alarm.is_some() => {
                 first = Some((process, failure.signature.clone()));
-                failure.is_first_of_last_process = process == starts.len();
+                let line = failure.logged_line_mut();
+                line.into_iter()
+                    .for_each(|it| it.is_first_of_last_process = process == starts.len());
             }
             _ => {}
         }
         if let Some(known) = listed.iter_mut().find(|known| known.signature == failure.signature) {
-            if known.log_offset == failure.log_offset {
+            if known.logged_line().is_some_and(|line| line.offset == entry.first.offset) {
                 known.caused_by.clone_from(&failure.caused_by);
             }
             known.add_repetition(failure);
@@ -129,28 +132,26 @@ fn link_type_to_message(crashes: &mut [Failure]) {
 #[derive(Clone, Copy)]
 pub(in crate::run) struct ProcessLog<'a> {
     pub(in crate::run) log: &'a Path,
-    /// The offset from which the process has logged.
+    /// The offsets between which the process has logged.
     pub(in crate::run) from: u64,
+    pub(in crate::run) until: u64,
     pub(in crate::run) rules: &'a LogRules,
 }
 
 impl ProcessLog<'_> {
     /// The failure of a process that has exited by itself. If its last words are a crash that causes this
     /// status, the exit has the signature of that crash.
-    pub(in crate::run) fn exit(&self, node: NodeId, status: Option<i32>) -> Failure {
-        let words = status.map_or("no status".to_owned(), |status| format!("status {status}"));
-        let deed = format!("ended by itself with {words}");
-        let ended = status.and_then(signal_of).map_or(words, |signal| signal.to_string());
-        let status = status.unwrap_or(-1);
-        let entry = self.last_words(status);
+    pub(in crate::run) fn exit(&self, node: NodeId, exit: &Exit) -> Failure {
+        let deed = format!("ended by itself with status {}", exit.status);
+        let entry = self.last_words(exit.status);
         let mut failure = match &entry {
             Some(entry) => crash_report::failure(entry, node, &deed, self.rules.project()),
             None => Failure::new(Signature::of_check(CRASH), Some(node), format!("{node} {deed}")),
         };
-        if !entry.is_some_and(|entry| causes(&entry, status)) {
-            failure.signature.ended = Some(ended.clone());
+        if !entry.is_some_and(|entry| causes(&entry, exit.status)) {
+            failure.signature.ended = Some(exit.name());
         }
-        Failure { exit: Some(ended), ..failure }
+        as_crash(failure, exit)
     }
 
     /// Whether the last words of the process give up on its failed disk, so that it may abort.
@@ -170,13 +171,14 @@ impl ProcessLog<'_> {
     }
 
     fn all(&self) -> impl Iterator<Item = Entry> {
-        entries(log_lines::read_from_offset(self.log, self.from), &[], self.rules)
+        let lines = log_lines::read_from_offset(self.log, self.from);
+        entries(lines.take_while(|line| line.offset < self.until), &[], self.rules)
     }
 
     /// The entry at the end of the log that belongs to an exit with `status`. A program that exits on
     /// purpose may give its reason in any form, so there a stack trace or a last line will do.
     fn last_words(&self, status: i32) -> Option<Entry> {
-        let last = |count| log_lines::last(self.log, count).filter(|it| it.offset >= self.from);
+        let last = |count| log_lines::last_within(self.log, self.from..self.until, count);
         let mut distance = 0;
         let all = Vec::from_iter(entries(last(LAST_LINES), &[], self.rules));
         let recent = Vec::from_iter(all.into_iter().rev().take_while(|entry| {
@@ -264,7 +266,8 @@ impl CrashScanner {
 /// from that error on.
 pub fn final_lines(log: &Path, count: usize) -> String {
     let tail_start = log_lines::last(log, count).next().map_or(0, |line| line.offset);
-    let error = ProcessLog { log, from: 0, rules: &LogRules::default() }.last_words(1);
+    let error =
+        ProcessLog { log, from: 0, until: u64::MAX, rules: &LogRules::default() }.last_words(1);
     let start = error.map(|entry| entry.first.offset).filter(|start| *start < tail_start);
     let Some(start) = start else { return tail(log, count) };
     Vec::from_iter(log_lines::read_from_offset(log, start).take(count).map(|line| line.text))
@@ -272,25 +275,30 @@ pub fn final_lines(log: &Path, count: usize) -> String {
 }
 
 /// The failure of a node whose child process has crashed.
-pub(in crate::run) fn of_child(node: NodeId, signal: &str, program: &str) -> Failure {
-    let signature = Signature {
-        name: Some(program.to_owned()),
-        ended: Some(signal.to_owned()),
-        ..Signature::of_check(CRASH)
-    };
-    Failure::new(
-        signature,
-        Some(node),
-        format!("{node} had a child process that died of {signal}: {program}"),
-    )
+pub(in crate::run) fn of_child(node: NodeId, program: &str, exit: &Exit) -> Failure {
+    let (program, signal) = (program.escape_debug().to_string(), exit.name());
+    let sentence = format!("{node} had a child process that died of {signal}: {program}");
+    let signature =
+        Signature { name: Some(program), ended: Some(signal), ..Signature::of_check(CRASH) };
+    as_crash(Failure::new(signature, Some(node), sentence), exit)
 }
 
-/// Adds the stack of its thread to a crash. The sentence gets the function, unless the log has named a place.
-pub(in crate::run) fn with_stack(mut crash: Failure, stack: Option<stacks::Stack>) -> Failure {
-    let function = stack.as_ref().and_then(|stack| stack.function.as_ref());
-    let function = function.filter(|_| crash.signature.location.is_none());
-    crash.check.summary.extend(function.map(|function| format!("{RAISED_IN}{function}]")));
-    Failure { stack, ..crash }
+/// `failure` as the crash that has ended with `exit`. The sentence gets the function of the stack, unless the log has
+/// named a place.
+fn as_crash(mut failure: Failure, exit: &Exit) -> Failure {
+    let function = exit.stack.as_ref().and_then(|stack| stack.function.as_ref());
+    if let Some(function) = function
+        && failure.signature.location.is_none()
+    {
+        failure.check.summary += &format!("{RAISED_IN}{function}]");
+    }
+    let crash = Crash {
+        exit: exit.name(),
+        stays_down: false,
+        last_words: failure.logged_line(),
+        stack: exit.stack.clone(),
+    };
+    Failure { kind: Kind::Crash(crash), ..failure }
 }
 
 /// The failure that a background client or a watcher has reported in these words.

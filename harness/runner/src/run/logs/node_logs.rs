@@ -1,14 +1,12 @@
 //! Formats lines from the logs of nodes for display.
 
-use std::collections::VecDeque;
-use std::path::Path;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
 
-use report::log_lines;
+use platform::NodeId;
+use report::log_lines::{self, Line};
 use report::log_text::log_text;
 use report::words::shorten;
-use tracer::RUN;
-
-use crate::failure::Failure;
 
 /// Maximum length of a line around a crash, in characters.
 const LINE_MAX: usize = 240;
@@ -43,40 +41,24 @@ pub(super) fn normalize_line(line: &str) -> String {
     plain + rest
 }
 
-/// Whether a node's finding quotes this line of its log.
-pub fn finding_quotes_line(finding: &str, line: &str) -> bool {
-    let quote = finding.rsplit_once(RAISED_IN).map_or(finding, |(quote, _)| quote);
-    let quote = quote.rsplit_once(CONTINUED).map_or(quote, |(first, _)| first);
-    let quote = quote.split_once(": ").map_or("", |(_, quote)| quote).trim_end_matches('…');
-    // The findings of a simulated run have all paths below the run's folder.
-    let line = normalize_line(line).replace(&format!("{RUN}/"), "");
-    // The bar is the frame around a Python exception group.
-    !quote.is_empty()
-        && [&line, line.trim_start_matches("| ")]
-            .iter()
-            .any(|it| it.starts_with(&normalize_line(quote)))
+/// The log of `node` in the folder `run`.
+pub fn path(run: &Path, node: NodeId) -> PathBuf {
+    run.join(format!("nodes/{node}/log"))
 }
 
-/// The part of a log around the line that reports a crash.
-pub fn excerpt(run: &Path, crash: &Failure) -> Option<Vec<String>> {
-    let mut lines = log_lines::all(&run.join("nodes").join(crash.node?.to_string()).join("log"));
-    let mut before = VecDeque::new();
-    let quoted = loop {
-        let line = lines.next()?;
-        if line.offset >= crash.log_offset? {
-            break line.text;
-        }
-        if before.len() == CONTEXT {
-            before.pop_front();
-        }
-        before.push_back(line.text);
-    };
-    let context = |line: String| shorten(&log_text(&line), LINE_MAX);
-    let mut shown: Vec<String> = before.into_iter().map(context).collect();
+/// The lines of `log` around the one at `offset`, and the position of that line among them. They all lie in the part
+/// `process` of the log.
+pub fn excerpt(log: &Path, process: Range<u64>, offset: u64) -> Option<(Vec<String>, usize)> {
+    let context = |line: Line| shorten(&log_text(&line.text), LINE_MAX);
+    let before = log_lines::last_within(log, process.start..offset, CONTEXT);
+    let mut shown = Vec::from_iter(before.map(context));
+    let position = shown.len();
+    let mut lines =
+        log_lines::read_from_offset(log, offset).take_while(|it| it.offset < process.end);
     // A line in JSON has its stack trace in a field.
-    shown.push(shorten(&quoted, 2 * SENTENCE_MAX));
-    shown.extend(lines.take(CONTEXT).map(|line| context(line.text)));
-    Some(shown)
+    shown.push(shorten(&lines.next()?.text, 2 * SENTENCE_MAX));
+    shown.extend(lines.take(CONTEXT).map(context));
+    Some((shown, position))
 }
 
 /// The last lines of a log.

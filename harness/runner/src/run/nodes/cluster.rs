@@ -1,10 +1,8 @@
 //! The nodes of a run: starts and stops them, and knows their addresses, data and logs.
 
-mod agreement_logs;
 mod control;
-mod crash_signals;
 mod ends;
-mod notes;
+mod journal;
 mod restarts;
 mod services;
 mod statuses;
@@ -30,12 +28,12 @@ use systems::{
 use tokio::runtime::Handle;
 use tracer::requests::{self, Request};
 
-pub(crate) use self::agreement_logs::Timeline;
 pub use self::control::ClusterControl;
 pub use self::services::{REPORT_INTERVAL, WAITING};
+pub(crate) use self::stop::Timeline;
 use super::first_change::demote_and_promote;
-use crate::failure::Failure;
-use crate::run::logs::expected_errors::{Expected, ExpectedErrors};
+use crate::node_journal::Change;
+use crate::run::logs::node_failures;
 use crate::run::nodes::QuietParts;
 use crate::run::prepare::upgrade::{NodeProgram, NodePrograms, Upgrade};
 use crate::run::process::overtime;
@@ -114,8 +112,6 @@ pub struct Cluster {
     killed: Mutex<BTreeSet<NodeId>>,
     /// Nodes that lost their data, and must join the cluster as new members.
     joining: Mutex<BTreeSet<NodeId>>,
-    /// Each wipe of a node's data, in the order of time.
-    wipes: Mutex<Vec<agreement_logs::Wipe>>,
     disks: Disks,
     programs: NodePrograms,
     /// Nodes that were started with the program of the upgrade.
@@ -134,12 +130,7 @@ pub struct Cluster {
     pub(in crate::run) interventions: Mutex<Vec<std::time::Instant>>,
     /// The nodes that were restarted after a documented failure.
     pub(in crate::run) remedied: Mutex<BTreeSet<NodeId>>,
-    expected_errors: Mutex<BTreeMap<NodeId, ExpectedErrors>>,
-    notes: Mutex<Option<notes::NotesFile>>,
-    /// The processes and child processes that have died of a crash signal.
-    crashes: Mutex<Vec<Failure>>,
-    /// The length of the log of each node at its latest start.
-    log_starts: Mutex<BTreeMap<NodeId, u64>>,
+    journal: journal::Journal,
     /// The nodes that believed that they lead when all were last asked.
     known_leaders: Mutex<Vec<NodeId>>,
     known_positions: Mutex<BTreeMap<NodeId, u64>>,
@@ -169,6 +160,7 @@ impl Cluster {
             platform,
             system,
             positions: None,
+            journal: journal::Journal::new(&service.nodes),
             nodes: service.nodes.clone(),
             served: service.nodes.clone(),
             services: Arc::new([service]),
@@ -176,7 +168,6 @@ impl Cluster {
             started: Mutex::default(),
             killed: Mutex::default(),
             joining: Mutex::default(),
-            wipes: Mutex::default(),
             disks: Disks::none("this cluster has no disks that can fail"),
             programs: NodePrograms::default(),
             upgraded: Mutex::default(),
@@ -187,10 +178,6 @@ impl Cluster {
             had_outage: AtomicBool::new(false),
             interventions: Mutex::default(),
             remedied: Mutex::default(),
-            expected_errors: Mutex::default(),
-            notes: Mutex::default(),
-            crashes: Mutex::default(),
-            log_starts: Mutex::default(),
             known_leaders: Mutex::default(),
             known_positions: Mutex::default(),
             lives: Mutex::default(),
@@ -456,7 +443,7 @@ impl Cluster {
         let expected = self.expected(node);
         let process = self.platform.process();
         if expected.disk_errors.is_empty()
-            || !self.with_expected_errors(node, |expected| expected.may_give_up())
+            || !expected.may_give_up()
             || !matches!(process.state(node), ProcessState::Running { .. })
         {
             return false;
@@ -465,12 +452,7 @@ impl Cluster {
         if !self.read_log(node, |log| log.has_disk_panic(&expected)) {
             return false;
         }
-        self.killed().insert(node);
-        process.kill(node).inspect_err(|error| tracing::warn!("kill {node}: {error}")).is_ok()
-    }
-
-    pub(in crate::run) fn expected(&self, node: NodeId) -> Expected {
-        self.with_expected_errors(node, |expected| expected.expected())
+        self.kill(node).inspect_err(|error| tracing::warn!("kill {node}: {error}")).is_ok()
     }
 
     fn has_expected_end(&self, node: NodeId) -> bool {
@@ -478,16 +460,11 @@ impl Cluster {
         else {
             return false;
         };
-        let may_give_up = self.with_expected_errors(node, |expected| expected.may_give_up());
-        let service = self.service_of(node);
-        self.system.may_end_with(status)
-            || service.is_finished_by(status)
-            || self.restarts_after(node, status)
-            || (may_give_up && self.restarts_after_disk_fault(status))
+        node_failures::may_stay_down(&self.declared_exit(node, status), &self.expected(node))
     }
 
     /// Whether a node that has ended in this way after a disk fault is started again. An abort is still
-    /// a failure unless the node's last words excuse it; see [`Cluster::is_crash`].
+    /// a failure unless the node's last words excuse it.
     fn restarts_after_disk_fault(&self, status: i32) -> bool {
         status == ABORTED || self.system.gives_up_with(status)
     }
@@ -501,20 +478,26 @@ impl Cluster {
             self.had_outage.store(true, Ordering::Relaxed);
         }
         self.killed().insert(node);
-        self.start_node(node)
+        self.start_node(node).inspect_err(|_| self.note(node, Change::ExitAllowed))
     }
 
     /// Kills a node outside of the plan of faults. Its end is no failure.
     pub(in crate::run) fn kill(&self, node: NodeId) -> Result<(), PlatformError> {
-        self.killed().insert(node);
+        self.allow_exit(node);
         self.platform.process().kill(node).map(drop)
+    }
+
+    /// Notes that the current process of `node` may end, and that the node may then stay down.
+    fn allow_exit(&self, node: NodeId) {
+        self.killed().insert(node);
+        self.note(node, Change::ExitAllowed);
     }
 
     /// Lets the nodes log errors outside of these parts of their logs.
     pub(crate) fn allow_errors_outside(&self, quiet: &QuietParts) {
         for &node in &self.nodes {
             let part = quiet.get(&node).cloned().unwrap_or_default();
-            self.with_expected_errors(node, |expected| expected.quiet = Some(part));
+            self.note(node, Change::QuietPart { from: part.start, to: part.end });
         }
     }
 
@@ -577,14 +560,11 @@ impl Cluster {
         if let Some(disk) = disk {
             disk.begin_phase(Usage::AtStart);
         }
-        if self.log_starts.lock().contains_key(&node) {
-            self.note_end(node, self.platform.process().state(node));
-        }
-        let offset = self.log_length(node);
-        self.with_expected_errors(node, |expected| expected.started(offset));
+        let mut seen = self.observe(node);
         // A node has no log before its first start.
-        self.log_starts.lock().insert(node, if offset == u64::MAX { 0 } else { offset });
+        let log_length = Some(self.log_length(node)).filter(|it| *it != u64::MAX).unwrap_or(0);
         let state = self.platform.process().start(node, &command)?;
+        self.note_started(node, log_length, &mut seen);
         self.note_start(node);
         self.killed().remove(&node);
         Ok(state)
@@ -592,18 +572,6 @@ impl Cluster {
 
     fn killed(&self) -> MutexGuard<'_, BTreeSet<NodeId>> {
         self.killed.lock()
-    }
-
-    fn with_expected_errors<T>(
-        &self,
-        node: NodeId,
-        act: impl FnOnce(&mut ExpectedErrors) -> T,
-    ) -> T {
-        let mut all = self.expected_errors.lock();
-        let errors = all.entry(node).or_default();
-        let result = act(errors);
-        self.change_notes(node, |notes| notes.expected = errors.expected());
-        result
     }
 
     /// Writes the output that a node has produced so far to its log.

@@ -14,7 +14,7 @@ use nix::errno::Errno;
 use nix::sys::statvfs::statvfs;
 use record::FaultRecord;
 use report::log_lines;
-use report::recorded_run::{self, DISK_WAS_TOO_FULL};
+use report::recorded_run::DISK_WAS_TOO_FULL;
 
 /// The bytes that must stay free beside an empty cluster. The built-in store keeps a reserve of 32 MiB, and other
 /// systems preallocate files of up to 100 MB.
@@ -72,7 +72,7 @@ pub fn refuse_if_too_full(folder: &Path) -> io::Result<()> {
 }
 
 /// Whether a node of the run in the folder `run` has logged ENOSPC, although no fault can have caused that error.
-pub fn was_refused_space(run: &Path) -> bool {
+pub fn was_refused_space(run: &Path, faults: &[FaultRecord]) -> bool {
     let may_refuse = |fault: &FaultRecord| {
         matches!(
             FaultClass::of(&fault.kind),
@@ -83,7 +83,7 @@ pub fn was_refused_space(run: &Path) -> bool {
     let nodes = std::fs::read_dir(run.join("nodes")).into_iter().flatten().flatten();
     let mut lines = nodes.flat_map(|node| log_lines::all(&node.path().join("log")));
     free_bytes(run) < ALLOCATION_MAX
-        && !recorded_run::faults(run).unwrap_or_default().iter().any(may_refuse)
+        && !faults.iter().any(may_refuse)
         && lines.any(|line| line.text.to_lowercase().contains(&error))
 }
 
@@ -115,8 +115,8 @@ impl DiskWatch {
 
     /// Like [`DiskWatch::look`], once the nodes have ended. A node that was refused a large allocation has used no
     /// space, so only its log shows that the disk was too full for it.
-    pub fn last_look(&mut self) -> bool {
-        self.was_too_full |= was_refused_space(&self.run);
+    pub fn last_look(&mut self, faults: &[FaultRecord]) -> bool {
+        self.was_too_full |= was_refused_space(&self.run, faults);
         self.look()
     }
 

@@ -1,6 +1,5 @@
 //! The folders of runs, and what other processes learn from them.
 
-pub mod cut_off;
 pub mod disk_space;
 pub mod find_runs;
 pub mod live_run;
@@ -20,3 +19,5 @@ pub const SETTINGS: &str = "settings";
 pub const KEPT_FILES: &str = "world-files";
 /// The folder in which several runs share those files.
 pub const KEPT_FILES_POOL: &str = ".world-files";
+/// The file in which a real run of version 0.4.0 kept what it knew of its nodes, until it was complete.
+pub const NODE_NOTES: &str = "node-notes.json";

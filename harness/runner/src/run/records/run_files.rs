@@ -29,7 +29,7 @@ pub enum RunFile {
     Internal,
 }
 
-const PRINTED: [&str; 29] = [
+const PRINTED: [&str; 30] = [
     "clients.log",
     commands::FILE,
     report::checklist::CONTROL_FILE,
@@ -45,6 +45,7 @@ const PRINTED: [&str; 29] = [
     "log-arrivals.jsonl",
     "model.jq",
     "node-checks.json",
+    crate::node_journal::FILE,
     "node-failures.json",
     "output.txt",
     "report.html",
@@ -68,7 +69,7 @@ const INTERNAL: [&str; 10] = [
     "inside-compose.toml",
     "inside.json",
     "inside.toml",
-    super::cut_off::NOTES,
+    super::NODE_NOTES,
     "running.json",
     "waiting.txt",
 ];

@@ -372,9 +372,14 @@ pub fn on_machine(places: &FixedPlaces, path: &Path) -> PathBuf {
 /// relative to the folder.
 pub(super) fn rename_paths(folder: &Path) -> anyhow::Result<()> {
     let absolute = format!("{}/", folder.display());
-    let relative =
-        ["facts.json", "schedule.jsonl", recorded_run::NODE_CHECKS, run::logs::crashes::OF_NODES]
-            .map(|name| (name, ""));
+    let relative = [
+        "facts.json",
+        "schedule.jsonl",
+        recorded_run::NODE_CHECKS,
+        run::logs::crashes::OF_NODES,
+        crate::node_journal::FILE,
+    ]
+    .map(|name| (name, ""));
     for (name, outside) in relative.into_iter().chain([(tracer::OUTPUT, absolute.as_str())]) {
         let path = folder.join(name);
         // A world that failed has not written all of them.

@@ -9,9 +9,9 @@ use report::results::RunFacts;
 use report::{files, recorded_run};
 use tracer::{Ended, Spin};
 
-use crate::failure::{Failure, SPIN, Signature, sentences};
+use crate::failure::{Failure, Kind, SPIN, Signature, Span, sentences};
 use crate::run::logs::crashes;
-use crate::run::records::cut_off;
+use crate::run::recorded::{self, Run};
 
 /// Completes the files of the run, so that it can be judged.
 ///
@@ -32,19 +32,19 @@ pub(super) fn record(
             "the simulation can hardly advance. A loop that waits for another thread may end sooner in a real run"
         }
     };
-    let has_begun = folder.join("history.jsonl").metadata().is_ok_and(|history| history.len() > 0);
     anyhow::ensure!(
-        has_begun,
+        recorded::has_load(folder),
         "{summary} before the first operation: {reason}\nhint: use --world real"
     );
     let sentence = format!("{summary}: {reason}");
+    let of_run = |time: Duration| nanoseconds(time.saturating_sub(began.unwrap_or_default()));
     let hang = Failure {
-        stack: Some(spin.stack.clone()),
-        is_endless,
+        kind: Kind::Spin { stack: Some(spin.stack.clone()), is_endless },
+        span: Span::Exact(of_run(spin.since)..of_run(ended.virtual_time)),
         ..Failure::new(Signature::of_check(SPIN), Some(NodeId(spin.node)), sentence)
     };
     let facts = RunFacts {
-        end: nanoseconds(ended.virtual_time.saturating_sub(began.unwrap_or_default())),
+        end: of_run(ended.virtual_time),
         began_at: began.map(|began| tracer::WALL_START + nanoseconds(began)),
         ..RunFacts::default()
     };
@@ -70,7 +70,8 @@ fn nanoseconds(time: Duration) -> u64 {
 
 fn complete_files(folder: &Path, hang: Failure, facts: RunFacts) -> anyhow::Result<()> {
     // A panic often ends one thread and leaves the others in a busy loop, so the logs may have the cause.
-    let crashes = cut_off::find_failures(folder).unwrap_or_else(|error| {
+    let judged = Run::read(folder).map_err(Into::into).and_then(|run| recorded::judge_nodes(&run));
+    let crashes = judged.unwrap_or_else(|error| {
         output::note(&format!(
             "warning: cannot look for crashes in the logs of a hung run: {error}"
         ));

@@ -38,6 +38,7 @@ impl LogWatch {
         began: Instant,
         first_fault: Duration,
     ) -> io::Result<LogWatch> {
+        cluster.set_time_zero(began);
         let recorder = Recorder::create(&folder.join(ARRIVALS))?;
         let (stop, stopped) = oneshot::channel();
         let growth = Growth {

@@ -2,7 +2,7 @@ use nix::errno::Errno;
 
 use super::*;
 use crate::failure::sentences;
-use crate::run::logs::node_logs::{excerpt, finding_quotes_line, normalize_line};
+use crate::run::logs::node_logs::{excerpt, normalize_line};
 
 const NODE: NodeId = NodeId(1);
 const TRACEBACK: &str =
@@ -16,6 +16,10 @@ fn log(text: &str) -> tempfile::NamedTempFile {
     let log = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&log, text).unwrap();
     log
+}
+
+fn exit(status: i32) -> Exit {
+    Exit { status, declared: Vec::new(), stack: None }
 }
 
 fn found_with(text: &str, expected: &Expected, rules: &str) -> Vec<Failure> {
@@ -34,7 +38,8 @@ fn after_disk_error() -> Expected {
 /// The signatures of a node that logs `text` and exits with `status`.
 fn with_exit(text: &str, status: i32) -> Vec<String> {
     let (log, rules) = (log(text), &LogRules::default());
-    let exit = ProcessLog { log: log.path(), from: 0, rules }.exit(NODE, Some(status));
+    let exit =
+        ProcessLog { log: log.path(), from: 0, until: u64::MAX, rules }.exit(NODE, &exit(status));
     let all = of_node(NODE, log.path(), vec![exit], &under_faults(), rules);
     all.iter().map(|it| it.signature.to_string().replacen("crash: ", "", 1)).collect()
 }
@@ -61,11 +66,13 @@ fn real_crashes_are_named_by_their_root_cause_their_function_and_their_path() {
     for case in include_str!("real_crashes.txt").split("\n=== ").skip(1) {
         let (expected, output) = case.split_once('\n').unwrap();
         let log = log(&format!("serving\n{output}\n"));
-        let process = ProcessLog { log: log.path(), from: 0, rules: adapter.log_rules() };
-        let exit = process.exit(NODE, Some(1));
+        let process =
+            ProcessLog { log: log.path(), from: 0, until: u64::MAX, rules: adapter.log_rules() };
+        let exit = process.exit(NODE, &exit(1));
         let signature = Signature { ended: None, ..exit.signature.clone() }.to_string();
-        let is_quoted =
-            final_lines(log.path(), 3).lines().any(|it| finding_quotes_line(exit.sentence(), it));
+        let line =
+            log_lines::read_from_offset(log.path(), exit.logged_line().unwrap().offset).next();
+        let is_quoted = final_lines(log.path(), 3).contains(&line.unwrap().text);
         if signature != format!("crash: {expected}") || !is_quoted {
             wrong.push(format!("{expected} => {signature}; quoted: {is_quoted}"));
         }
@@ -267,9 +274,6 @@ fn the_paths_of_a_node_begin_at_the_folder_of_its_run() {
     let line = "error: move /tmp/a+b/7/nodes/n1/disk/data/x to \"/tmp/nodes/n12/data\"";
     let short = "error: move nodes/n1/disk/data/x to \"nodes/n12/data\"";
     assert_eq!(normalize_line(line), short);
-    for quote in [line, short] {
-        assert!(finding_quotes_line(&format!("n1 logged: {quote}"), line));
-    }
     for other in ["no key /registry/nodes/n1/lease", "GET http://n1/v1/nodes/n1/data", "/nodes/"] {
         assert_eq!(normalize_line(other), other);
     }
@@ -284,5 +288,7 @@ fn an_exception_after_a_huge_line_is_named_with_its_function_and_found_again() {
     std::fs::write(&log, format!("{before}\n{TRACEBACK}AssertionError\nbye\n")).unwrap();
     let found = of_node(NODE, &log, Vec::new(), &under_faults(), &LogRules::default());
     assert_eq!(sentences(&found), ["n1 logged: AssertionError [in f]"]);
-    assert_eq!(excerpt(run.path(), &found[0]).unwrap()[16..], ["AssertionError", "bye"]);
+    let (lines, position) =
+        excerpt(&log, 0..u64::MAX, found[0].logged_line().unwrap().offset).unwrap();
+    assert_eq!(lines[position..], ["AssertionError", "bye"]);
 }

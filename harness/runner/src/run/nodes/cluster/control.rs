@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use nemesis::NodeControl;
 use nemesis::pausable::PausableClients;
-use nix::errno::Errno;
 use platform::disk::{Disk, Usage};
 use platform::{NodeId, PlatformError, ProcessState};
 use systems::{
@@ -16,7 +15,7 @@ use systems::{
 };
 
 use super::{Cluster, OPERATOR_TIMEOUT, leaders};
-use crate::run::logs::expected_errors::ExpectedErrors;
+use crate::node_journal::Change;
 use crate::run::nodes::positions::has_caught_up;
 
 /// The cluster and its clients, as the nemesis controls them.
@@ -52,9 +51,9 @@ impl NodeControl for ClusterControl {
         self.cluster.note_fault();
         if class.is_some_and(nemesis::FaultClass::may_damage_files) {
             for &node in self.cluster.nodes() {
-                let offset = self.cluster.log_length(node);
-                self.cluster
-                    .with_expected_errors(node, |it| _ = it.first_damage.get_or_insert(offset));
+                if self.cluster.expected(node).first_damage.is_none() {
+                    self.cluster.note(node, Change::DamagePossible);
+                }
             }
         }
     }
@@ -72,12 +71,12 @@ impl NodeControl for ClusterControl {
     }
 
     fn excuse_end(&self, node: NodeId) {
-        self.cluster.killed().insert(node);
+        self.cluster.allow_exit(node);
     }
 
     fn restart_joining(&self, node: NodeId) -> Result<ProcessState, PlatformError> {
         self.cluster.joining.lock().insert(node);
-        self.cluster.note_join(node);
+        self.cluster.note(node, Change::Joining);
         if let Some(admin) = self.cluster.system.admin() {
             admin.prepare_join(node);
         }
@@ -91,7 +90,7 @@ impl NodeControl for ClusterControl {
             )));
         }
         self.excuse_end(node);
-        self.cluster.note_wipe(node);
+        self.cluster.note(node, Change::Wiped);
         let disk = self.cluster.disks.get(node).ok();
         let data = disk.map_or_else(|| self.cluster.data(node), |disk| disk.data());
         if let Some(disk) = disk {
@@ -172,21 +171,22 @@ impl NodeControl for ClusterControl {
     }
 
     fn excuse_errors(&self, node: NodeId, are_expected: bool) {
-        self.cluster.note_crashed_children(node);
-        let note =
-            if are_expected { ExpectedErrors::fault_began } else { ExpectedErrors::fault_ended };
-        let offset = self.cluster.log_length(node);
-        self.cluster.with_expected_errors(node, |expected_errors| note(expected_errors, offset));
+        // A child that has died until now did so under the old rules.
+        let _seen = self.cluster.observe(node);
+        let change = if are_expected { Change::DiskFaultBegan } else { Change::DiskFaultEnded };
+        self.cluster.note(node, change);
     }
 
     fn outlived_disk_errors(&self, node: NodeId) {
-        let offset = self.cluster.log_length(node);
-        self.cluster.with_expected_errors(node, |expected| expected.outlived_errors(offset));
+        self.cluster.note(node, Change::OutlivedDiskFault);
     }
 
     fn note_disk_error(&self, node: NodeId, errno: i32) {
-        let error = Errno::from_raw(errno);
-        self.cluster.with_expected_errors(node, |expected| expected.disk_errors.push(error));
+        self.cluster.note(node, Change::DiskFails { errno });
+    }
+
+    fn note_states(&self) {
+        self.cluster.nodes().iter().for_each(|node| drop(self.cluster.observe(*node)));
     }
 
     fn end_after_disk_panic(&self, node: NodeId) -> bool {

@@ -1,13 +1,27 @@
 //! The end of a cluster, and the failures of its nodes.
 
+use std::path::Path;
+use std::time::Instant;
+
 use platform::{NodeId, ProcessState};
+use record::FaultRecord;
 use systems::LogRules;
-use systems::service::CRASH_STATUSES;
 use tracer::requests::Request;
+use workloads::checker::Check;
 
 use super::{Cluster, ClusterError, STOP_TIMEOUT};
 use crate::failure::{Failure, START, Signature, sentences};
+use crate::node_journal::Change;
+use crate::run::logs::agreement_logs::LogsOfRun;
 use crate::run::logs::crashes::{self, ProcessLog};
+use crate::run::logs::node_failures;
+
+/// The recorded part of a run, from which log lines get their times.
+pub(crate) struct Timeline<'a> {
+    pub folder: &'a Path,
+    pub began: Instant,
+    pub faults: &'a [FaultRecord],
+}
 
 impl Cluster {
     /// Stops all nodes. Describes each node that had ended by itself, or logged something that a
@@ -17,36 +31,41 @@ impl Cluster {
     }
 
     pub(in crate::run) fn stop_with_failures(&self) -> Vec<Failure> {
-        let process = self.platform.process();
-        let exits = Vec::from_iter(self.nodes.iter().map(|&node| {
-            self.note_crashed_children(node);
-            let is_expected = self.may_be_gone(node);
-            let ProcessState::Gone { status } = process.state(node) else { return None };
-            (!is_expected).then(|| self.exit_failure(node, status))
-        }));
+        for &node in &self.nodes {
+            let _seen = self.observe(node);
+            self.note(node, Change::Stopping);
+        }
         self.killed().extend(&self.nodes);
         self.tell_world(&Request::End);
         std::thread::scope(|scope| {
             for &node in &self.nodes {
-                // The platform reports nodes that it could not stop; they end with the harness.
                 scope.spawn(move || {
-                    let state = process.terminate(node, STOP_TIMEOUT);
-                    state.map(|state| self.note_end(node, state))
+                    // The platform reports nodes that it could not stop; they end with the harness.
+                    let _ = self.platform.process().terminate(node, STOP_TIMEOUT);
+                    drop(self.observe(node));
                 });
             }
         });
-        let mut failures = Vec::new();
-        for (&node, exit) in self.nodes.iter().zip(exits) {
-            let mut ends = self.crashes_of(node);
-            ends.retain(|it| exit.as_ref().is_none_or(|exit| exit.signature != it.signature));
-            ends.splice(..0, exit);
-            let expected = self.expected(node);
-            failures.extend(self.read_log(node, |ProcessLog { log, rules, .. }| {
-                crashes::of_node(node, log, ends, &expected, rules)
-            }));
-        }
+        let journal = self.events();
+        let of_node = |&node: &NodeId| {
+            self.with_log_rules(|it| node_failures::judge(node, &journal, &[], &self.log(node), it))
+        };
+        let mut failures = Vec::from_iter(self.nodes.iter().flat_map(of_node));
         failures.extend(self.disks.remove().into_iter().map(crashes::reported));
         failures
+    }
+
+    /// A check for each agreement rule of the system, on the logs as they are now.
+    pub(crate) fn check_agreement(&self, timeline: &Timeline<'_>) -> Vec<Check> {
+        self.nodes.iter().for_each(|node| self.flush_log(*node));
+        let logs = LogsOfRun {
+            folder: timeline.folder,
+            nodes: &self.nodes,
+            journal: &self.events(),
+            faults: timeline.faults,
+            now: timeline.began.elapsed().as_nanos() as u64,
+        };
+        self.with_log_rules(|rules| logs.check(rules))
     }
 
     /// The nodes that have exited by themselves, and will not be started again. SIGKILL does not count,
@@ -69,39 +88,35 @@ impl Cluster {
 
     /// A sentence for each of the [`Cluster::crashed_nodes`], with its exit status and its error.
     pub fn crash_sentences(&self) -> Vec<String> {
-        let failure = |node: NodeId| {
+        let sentence = |node: NodeId| {
             let ProcessState::Gone { status } = self.platform.process().state(node) else {
                 return None;
             };
             self.flush_log(node);
-            let failure = self.exit_failure(node, status);
-            let mut sentence = failure.sentence().to_owned();
-            let signal = failure.exit.filter(|ended| ended.starts_with("SIG"));
-            sentence.extend(signal.map(|signal| format!(" ({signal})")));
-            Some(sentence)
+            let failure = self.exit_failure(node, status?);
+            let signal = failure.exit_status().filter(|ended| ended.starts_with("SIG"));
+            let signal = signal.map(|signal| format!(" ({signal})"));
+            Some(failure.sentence().to_owned() + &signal.unwrap_or_default())
         };
-        self.crashed_nodes().into_iter().filter_map(failure).collect()
+        self.crashed_nodes().into_iter().filter_map(sentence).collect()
     }
 
     fn may_be_gone(&self, node: NodeId) -> bool {
         self.killed().contains(&node) || self.has_expected_end(node)
     }
 
-    pub(super) fn exit_failure(&self, node: NodeId, status: Option<i32>) -> Failure {
-        let signal = status.filter(|it| CRASH_STATUSES.contains(it)).map(|status| status - 128);
-        let stack = signal.and_then(|it| self.platform.process().crash_stack(node, it, None));
-        crashes::with_stack(self.read_log(node, |log| log.exit(node, status)), stack)
+    fn exit_failure(&self, node: NodeId, status: i32) -> Failure {
+        self.read_log(node, |log| log.exit(node, &self.exit(node, status, None)).stays_down())
     }
 
-    pub(super) fn log_start(&self, node: NodeId) -> u64 {
-        self.log_starts.lock().get(&node).copied().unwrap_or(0)
+    fn with_log_rules<T>(&self, act: impl FnOnce(&LogRules) -> T) -> T {
+        act(self.system.log_rules().unwrap_or(&LogRules::default()))
     }
 
     /// Reads the output of the node's latest process.
     pub(super) fn read_log<T>(&self, node: NodeId, read: impl FnOnce(ProcessLog<'_>) -> T) -> T {
-        let usual = LogRules::default();
-        let rules = self.system.log_rules().unwrap_or(&usual);
-        read(ProcessLog { log: &self.log(node), from: self.log_start(node), rules })
+        let (log, from) = (&self.log(node), self.expected(node).process_start());
+        self.with_log_rules(|rules| read(ProcessLog { log, from, until: u64::MAX, rules }))
     }
 
     /// The failure of a cluster that has not started; none if the platform is to blame.
@@ -109,11 +124,7 @@ impl Cluster {
         match error {
             ClusterError::Platform(_) => None,
             ClusterError::NodeDied { node, status, .. } => {
-                let exit = self.exit_failure(*node, Some(*status));
-                let signature =
-                    Signature { check: START.to_owned(), ended: exit.exit, ..exit.signature };
-                let failure = Failure::new(signature, exit.node, exit.check.summary);
-                Some(Failure { stack: exit.stack, ..failure })
+                Some(self.exit_failure(*node, *status).at_first_start())
             }
             ClusterError::NotFormed { reason } | ClusterError::NotReady { detail: reason, .. } => {
                 Some(Failure::new(

@@ -1,0 +1,196 @@
+//! Observes the nodes, and writes their journal (`node_journal`).
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::Write;
+use std::path::PathBuf;
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
+
+use parking_lot::{Mutex, MutexGuard};
+use platform::{NodeId, ProcessState, SignalledChild};
+use systems::service::CRASH_STATUSES;
+use tokio::sync::oneshot;
+use tracer::requests::{self, Request};
+
+use super::Cluster;
+use crate::node_journal::{self, Change, DeclaredExit, Exit, NodeEvent};
+use crate::run::logs::expected_errors::Expected;
+
+/// The interval at which real nodes are polled, and so the precision of the times of their exits.
+const INTERVAL: Duration = Duration::from_millis(50);
+/// The interval in a simulation, whose tracer knows the exact times.
+const SIMULATED_INTERVAL: Duration = Duration::from_millis(500);
+
+pub(super) struct Journal {
+    events: Mutex<Vec<NodeEvent>>,
+    file: Mutex<Option<(PathBuf, File)>>,
+    time_zero: OnceLock<Instant>,
+    /// What was last recorded of each node. Locked while the node starts, so that nobody records the exit of the
+    /// old process for the new one.
+    seen: BTreeMap<NodeId, Mutex<Seen>>,
+}
+
+#[derive(Default)]
+pub(super) struct Seen {
+    state: State,
+    /// The crashed children of the current process. A repetition adds no event.
+    children: Vec<SignalledChild>,
+}
+
+#[derive(Default, Clone, Copy, PartialEq)]
+enum State {
+    #[default]
+    Down,
+    Running,
+    Paused,
+}
+
+impl Journal {
+    pub(super) fn new(nodes: &[NodeId]) -> Journal {
+        Journal {
+            events: Mutex::default(),
+            file: Mutex::default(),
+            time_zero: OnceLock::new(),
+            seen: nodes.iter().map(|&node| (node, Mutex::default())).collect(),
+        }
+    }
+
+    fn now(&self) -> Option<u64> {
+        self.time_zero.get().map(|zero| zero.elapsed().as_nanos() as u64)
+    }
+
+    fn append(&self, event: NodeEvent) {
+        let line = serde_json::to_string(&event).expect("an event is plain data") + "\n";
+        let mut file = self.file.lock();
+        // No sync, which would delay faults. A journal with a gap could blame a node for what a fault has caused.
+        if let Some((path, open)) = &mut *file
+            && open.write_all(line.as_bytes()).is_err()
+        {
+            let _ = std::fs::remove_file(path);
+            *file = None;
+        }
+        self.events.lock().push(event);
+    }
+}
+
+impl Cluster {
+    /// Writes the journal into the file `path` too. Must be called before the start.
+    pub(in crate::run) fn write_journal_to(&self, path: PathBuf) -> std::io::Result<()> {
+        let file = File::create_new(&path)?;
+        *self.journal.file.lock() = Some((path, file));
+        Ok(())
+    }
+
+    /// Gives the further events their time since `began`.
+    pub(in crate::run) fn set_time_zero(&self, began: Instant) {
+        self.journal.time_zero.get_or_init(|| began);
+    }
+
+    /// All events so far.
+    pub(super) fn events(&self) -> Vec<NodeEvent> {
+        self.journal.events.lock().clone()
+    }
+
+    pub(in crate::run) fn expected(&self, node: NodeId) -> Expected {
+        Expected::after(node_journal::of_node(&self.journal.events.lock(), node))
+    }
+
+    /// Polls the nodes until `stop` completes.
+    pub(in crate::run) async fn watch(self: Arc<Self>, mut stop: oneshot::Receiver<()>) {
+        let interval = if self.has_traced_logs() { SIMULATED_INTERVAL } else { INTERVAL };
+        while tokio::time::timeout(interval, &mut stop).await.is_err() {
+            for (&node, seen) in &self.journal.seen {
+                // Whoever has the lock records the state.
+                let Some(mut seen) = seen.try_lock() else { continue };
+                let state = self.platform.process().state(node);
+                self.note_children(node, &mut seen);
+                // The fault `slow` pauses a node many times a second.
+                if matches!(state, ProcessState::Gone { .. }) {
+                    self.note_state(node, state, &mut seen);
+                }
+            }
+        }
+    }
+
+    /// Records what has changed about the processes of `node`. Nothing else is recorded about them while the
+    /// result lives.
+    pub(super) fn observe(&self, node: NodeId) -> MutexGuard<'_, Seen> {
+        let mut seen = self.journal.seen[&node].lock();
+        let state = self.platform.process().state(node);
+        self.note_children(node, &mut seen);
+        self.note_state(node, state, &mut seen);
+        seen
+    }
+
+    /// Records the start of a process, before which the log had this length.
+    pub(super) fn note_started(&self, node: NodeId, log_length: u64, seen: &mut Seen) {
+        *seen = Seen { state: State::Running, children: Vec::new() };
+        let time = self.journal.now();
+        self.journal.append(NodeEvent { node, time, log_length, change: Change::Started });
+    }
+
+    pub(super) fn note(&self, node: NodeId, change: Change) {
+        self.note_at(node, self.journal.now(), change);
+    }
+
+    fn note_at(&self, node: NodeId, time: Option<u64>, change: Change) {
+        self.journal.append(NodeEvent { node, time, log_length: self.log_length(node), change });
+    }
+
+    fn note_state(&self, node: NodeId, state: ProcessState, seen: &mut Seen) {
+        match (seen.state, state) {
+            (State::Running | State::Paused, ProcessState::Gone { status: Some(status) }) => {
+                seen.state = State::Down;
+                let time = match self.has_traced_logs() {
+                    true => requests::send(&Request::ExitTime(node.0)).unwrap_or_default(),
+                    false => self.journal.now(),
+                };
+                self.note_at(node, time, Change::Exited(self.exit(node, status, None)));
+            }
+            (State::Running, ProcessState::Stopped { .. }) => {
+                seen.state = State::Paused;
+                self.note(node, Change::Paused);
+            }
+            (State::Paused, ProcessState::Running { .. }) => {
+                seen.state = State::Running;
+                self.note(node, Change::Resumed);
+            }
+            _ => {}
+        }
+    }
+
+    fn note_children(&self, node: NodeId, seen: &mut Seen) {
+        for child in self.platform.process().take_signalled_children(node) {
+            let status = 128 + child.signal;
+            if CRASH_STATUSES.contains(&status) && !seen.children.contains(&child) {
+                let exit = self.exit(node, status, Some(&child.program));
+                self.note(node, Change::ChildDied { program: child.program.clone(), exit });
+                seen.children.push(child);
+            }
+        }
+    }
+
+    /// The exit of the main process of `node`, or of its `child` with this name.
+    pub(super) fn exit(&self, node: NodeId, status: i32, child: Option<&str>) -> Exit {
+        let stack = match CRASH_STATUSES.contains(&status) {
+            true => self.platform.process().crash_stack(node, status - 128, child),
+            false => None,
+        };
+        Exit { stack, ..self.declared_exit(node, status) }
+    }
+
+    /// An exit of `node` without its stack.
+    pub(super) fn declared_exit(&self, node: NodeId, status: i32) -> Exit {
+        let has_policy =
+            self.service_of(node).is_finished_by(status) || self.restarts_after(node, status);
+        let declared = [
+            (DeclaredExit::Expected, self.system.may_end_with(status)),
+            (DeclaredExit::AfterDiskFault, self.system.gives_up_with(status)),
+            (DeclaredExit::Shutdown, status == self.system.shutdown_status()),
+            (DeclaredExit::ByPolicy, has_policy),
+        ];
+        let declared = declared.into_iter().filter_map(|(it, applies)| applies.then_some(it));
+        Exit { status, declared: declared.collect(), stack: None }
+    }
+}
