@@ -111,7 +111,18 @@ impl TestFolder {
     pub(crate) fn expect_run(&self, code: i32, arguments: &[&str]) -> Ended {
         let ended = self.run(arguments);
         ended.assert_code(code);
+        if [1, 3].contains(&code) {
+            self.audit_stories();
+        }
         ended
+    }
+
+    /// Compares the story of each failure so far with the records of its run.
+    #[track_caller]
+    fn audit_stories(&self) {
+        for run in self.runs().iter().flat_map(|folder| runner::run::Run::read(folder)) {
+            assert_eq!(runner::run::story::audit::of_run(&run), [""; 0], "{}", run.info.run);
+        }
     }
 
     /// The folder of the only run in `results`.

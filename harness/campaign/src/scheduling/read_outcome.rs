@@ -9,7 +9,7 @@ use report::assertions::Assertions;
 use report::results::{ADAPTER_FILE, LIMITS};
 use report::{disk_losses, terminal};
 use runner::failure::{
-    CRASH, Evidence, Failure, FaultEffects, HARNESS, START, Signature, USAGE, is_limit,
+    CRASH, Evidence, Failure, FaultEffects, HARNESS, START, Signature, USAGE, is_limit, title,
 };
 use runner::run::Run;
 use runner::run::command_line::scenario_command;
@@ -159,7 +159,8 @@ pub(crate) fn read_failures(
             groups.iter().position(|it| it.lead.signature.resembles(&group.lead.signature));
         let described = [&group.lead].into_iter().chain(&group.others).map(|it| match run {
             Some(run) => describe(&Story::new(run, it)),
-            None => RunFailure::of(it.signature.clone()),
+            // The files of the run are gone, and with them its faults.
+            None => RunFailure { title: title::of(it, ""), ..RunFailure::of(it.signature.clone()) },
         });
         all.extend(described.map(|it| RunFailure { group: number.unwrap_or(groups.len()), ..it }));
     }

@@ -109,7 +109,7 @@ const ANOMALIES: &[(&str, &str)] = &[
 ];
 
 /// The title of `failure`, such as `Stale read on n2 during a partition`. `faults` is the phrase for its faults.
-pub(crate) fn of(failure: &Failure, faults: &str) -> String {
+pub fn of(failure: &Failure, faults: &str) -> String {
     let node = |preposition: &str| {
         // The example of wrong data is about one node, and the others may have answered correctly.
         let nodes = if failure.signature.is_wrong_data() {
