@@ -235,7 +235,9 @@ fn first_counterexample(results: &Results) -> Option<&[CounterexampleOperation]>
     let examples = invalid
         .filter(|it| !it.is_named_elsewhere() && !it.example_operations().is_empty())
         .map(|it| (it.anomalies.first().map(|first| first.kind.as_str()), it.example_operations()));
-    examples.min_by_key(|(kind, _)| kinds::severity(kind.unwrap_or_default())).map(|(_, operations)| operations)
+    examples
+        .min_by_key(|(kind, _)| kinds::severity(kind.unwrap_or_default()))
+        .map(|(_, operations)| operations)
 }
 
 fn setting(run: &RunInfo, facts: &RunFacts, results: &Results, metrics: &Metrics) -> String {

@@ -66,7 +66,14 @@ impl<'a> Violation<'a> {
             for proof in
                 check.anomalies.iter().map(Proof::Anomaly).chain(others.map(Proof::Counterexample))
             {
-                all.push(Violation { check, proof, faults, position: all.len(), failure: None, has_logs: false });
+                all.push(Violation {
+                    check,
+                    proof,
+                    faults,
+                    position: all.len(),
+                    failure: None,
+                    has_logs: false,
+                });
             }
         }
         all

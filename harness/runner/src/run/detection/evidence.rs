@@ -17,10 +17,10 @@ use crate::failure::{
     AGREEMENT, COMMANDS, EarlyFailure, Evidence, Failure, FaultsAndSettings, HARNESS,
     InconclusiveCheck, InconclusiveKind, RECOVERY, RunConditions, Signature,
 };
+use crate::run::combined;
 use crate::run::recorded::Run;
 use crate::run::records::{CHOSEN_SETTINGS, SETTINGS};
 use crate::run::spec::unusual::unusual_options;
-use crate::run::combined;
 
 /// The [`Evidence`] of a finished `run`. Fails if the run has no results, unless the reason is that its cluster did
 /// not start.

@@ -11,7 +11,9 @@ use workloads::checker::evidence::{self, Evidence, Outcome};
 use workloads::checker::{Anomaly, Check, CheckOptions, kinds};
 use workloads::history::{self, Operation};
 
-use crate::failure::{AGREEMENT, AGREEMENT_PREFIX, ASSERTIONS, DURABILITY, Failure, Kind, Signature};
+use crate::failure::{
+    AGREEMENT, AGREEMENT_PREFIX, ASSERTIONS, DURABILITY, Failure, Kind, Signature,
+};
 
 /// The failures that the `invalid` checks of one workload show.
 pub(super) fn failures(invalid: &[&Check], part: &Part, run: &RecordedRun) -> Vec<Failure> {
@@ -34,7 +36,12 @@ pub(super) fn failures(invalid: &[&Check], part: &Part, run: &RecordedRun) -> Ve
         of_check(&Check { name: name.to_owned(), ..check.clone() }, Some(part.workload.name))
     };
     let failures = checks.iter().filter(|check| !check.is_named_elsewhere()).flat_map(of_own);
-    failures.map(|it| Failure { kind: Kind::Anomaly { is_verified: verify(&it.check, part, &operations) }, ..it }).collect()
+    failures
+        .map(|it| Failure {
+            kind: Kind::Anomaly { is_verified: verify(&it.check, part, &operations) },
+            ..it
+        })
+        .collect()
 }
 
 /// Lets the verifier, which shares no code with the checkers, compare the example of `check` with the history.

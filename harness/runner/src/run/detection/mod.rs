@@ -31,7 +31,6 @@ use super::recorded::Run;
 use crate::failure::{COMMANDS, CRASH, DURABILITY, Failure, SPIN, is_history_check};
 use crate::run::judging::test_commands;
 
-
 pub(in crate::run) fn has_failed(results: &Results) -> bool {
     matches!(results.exit(), Exit::Invalid | Exit::NotRecovered)
 }

@@ -11,7 +11,7 @@ use workloads::history::{Event, EventKind, Process, Value};
 use super::*;
 use crate::failure::{Crash, LoggedLine, Signature};
 use crate::node_journal::{Change, Exit, NodeEvent};
-use crate::run::judging::test_commands::one_operation;
+use check::anomalies::examples::one_operation;
 
 const END: u64 = 20 * SECOND;
 
