@@ -395,6 +395,21 @@ fn a_table_is_judged() {
     folder.check("table.csv --model register --format csv", 1, "read -> 1");
 }
 
+#[test]
+fn a_plain_history_names_its_anomaly_as_far_as_it_shows_it() {
+    let folder = Folder::new();
+    for (later, name) in [
+        ("", "linearizable: stale read or lost write;"),
+        ("b,read,2,7,8\n", "linearizable: stale read;"),
+        ("b,read,1,2000000000,2000000001\n", "linearizable: lost write;"),
+        ("b,read,9,7,8\n", "linearizable: unwritten value,"),
+    ] {
+        let start = "client,op,value,start,end\na,write,1,1,2\na,write,2,3,4\nb,read,1,5,6";
+        folder.write("table.csv", format!("{start}\n{later}"));
+        folder.check("table.csv --model register", 1, name);
+    }
+}
+
 /// Records in the form of etcd's robustness tests.
 mod etcd {
     use super::*;

@@ -12,7 +12,7 @@ use crate::tracebacks::{Part, Tracebacks};
 pub const CAUSE: &str = "Caused by: ";
 /// Begins the line of an exception whose handler has raised the exception above.
 pub const CONTEXT: &str = "While handling: ";
-/// Maximum number of lines that are kept of an entry, and (below) of characters in each line but the first.
+/// Maximum number of lines that are kept of an entry, and (below) of characters in each line but a message.
 pub(crate) const LINES_MAX: usize = 1_000;
 const LINE_MAX: usize = 1_000;
 /// Maximum number of message lines between an error and its stack trace.
@@ -24,7 +24,7 @@ const HEADINGS: [&str; 14] = [
     "Stack backtrace:",
     "note: ",
     "goroutine ",
-    "runtime stack:",
+    GO_RUNTIME_STACK,
     "[signal ",
     "created by ",
     "exit status ",
@@ -34,6 +34,8 @@ const HEADINGS: [&str; 14] = [
     NODE_FOOTER,
     "}",
 ];
+/// Begins the frames of a fatal error of Go's runtime, which stand before those of the goroutine.
+pub const GO_RUNTIME_STACK: &str = "runtime stack:";
 /// The last line of an uncaught exception of Node.js.
 const NODE_FOOTER: &str = "Node.js v";
 /// Parts of the lines with which runtimes and servers announce the exception of a thread or handler.
@@ -63,6 +65,8 @@ pub struct Entry {
     pub first: Line,
     /// The frames, the causes, and the message of a Rust panic.
     pub rest: Vec<String>,
+    /// The further lines of the message of a Go panic, such as joined errors.
+    pub further_message: Vec<String>,
     /// The level of the first line.
     pub level: Option<LogLevel>,
     /// None unless the entry reports a crash.
@@ -76,6 +80,8 @@ pub struct Entry {
     pub(crate) awaits_stack: bool,
     pub(crate) is_announced: bool,
     pub(crate) has_goroutines: bool,
+    /// Whether the next line may continue the message of a Go panic.
+    pub(crate) is_in_message: bool,
 }
 
 impl Entry {
@@ -83,8 +89,10 @@ impl Entry {
         Entry {
             awaits_stack: alarm.is_some_and(|it| it != Alarm::FatalLevel) || is_error(&first.text),
             alarm: alarm.or(is_defect(&first.text).then_some(Alarm::Survived)),
+            is_in_message: first.text.starts_with("panic: "),
             first,
             rest: Vec::new(),
+            further_message: Vec::new(),
             level,
             is_flagged: false,
             trailing_lines: 0,
@@ -117,9 +125,11 @@ impl Entry {
             self.alarm.get_or_insert(Alarm::ThreadException);
         }
         self.awaits_stack = cause.is_some() || self.awaits_stack && !is_frame(line);
-        self.has_goroutines |= line.starts_with("goroutine ");
+        self.has_goroutines |= line.starts_with("goroutine ") || line == GO_RUNTIME_STACK;
         if !line.trim().is_empty() && self.rest.len() < LINES_MAX {
-            self.rest.push(line.chars().take(LINE_MAX).collect());
+            // A message has its cause at its end.
+            let limit = if cause.is_some() || self.rest.is_empty() { usize::MAX } else { LINE_MAX };
+            self.rest.push(line.chars().take(limit).collect());
         }
     }
 
@@ -127,12 +137,17 @@ impl Entry {
     fn takes(&mut self, line: &str) -> bool {
         let is_go_function = self.has_goroutines && line.ends_with(')');
         let is_heading = HEADINGS.iter().any(|heading| line.starts_with(heading));
+        // An empty line ends the message.
+        self.is_in_message &= !(is_heading || line.is_empty() || is_frame(line));
+        if self.is_in_message && self.further_message.len() < MESSAGE_LINES_MAX {
+            self.further_message.push(line.to_owned());
+        }
         if is_heading || is_go_function || is_frame(line) {
             self.add(line);
             self.trailing_lines = 0;
         } else if line.is_empty() || line.starts_with(char::is_whitespace) {
             self.add(line);
-        } else if is_error(line) {
+        } else if is_error(line) && !self.is_in_message {
             return false;
         } else if self.alarm != Some(Alarm::Dump) {
             if !self.awaits_stack || self.trailing_lines == MESSAGE_LINES_MAX {

@@ -1,7 +1,7 @@
 //! Recognises the first line of a report of a crash: a panic, a failed assertion, a damaged heap, an
 //! uncaught exception of Java, or a line with a fatal level. Pure.
 
-use crate::log_level::LogLevel;
+use crate::log_level::{LogLevel, is_prose, log_level};
 
 /// The exit status of a process that has aborted.
 pub const ABORTED: i32 = 134;
@@ -114,9 +114,19 @@ pub(crate) fn detect_alarm(line: &str, level: Option<LogLevel>) -> Option<Alarm>
         .or((level == Some(LogLevel::Fatal)).then_some(Alarm::FatalLevel))
 }
 
-/// Whether a line is the first of a Rust panic.
+/// Whether a line is the first of a Rust panic. A panic hook may leave out the thread, and may print the panic
+/// through a logger.
 pub fn is_rust_panic(line: &str) -> bool {
-    line.starts_with("thread '") && line.contains(" panicked at ")
+    let Some((before, after)) = line.split_once("panicked at ") else { return false };
+    if before.contains("thread '") || line.starts_with('{') {
+        return line.starts_with("thread '");
+    }
+    // Before Rust 1.73 the message stood before the place.
+    let place =
+        if after.starts_with('\'') { after.rsplit(' ').next() } else { after.split(' ').next() };
+    let number = place.and_then(|it| it.split_once(".rs:")).map(|(_, number)| number);
+    let is_report = log_level(before).map_or(!is_prose(before), |level| level >= LogLevel::Error);
+    is_report && number.is_some_and(|it| it.starts_with(|first: char| first.is_ascii_digit()))
 }
 
 fn is_heap_damage(line: &str) -> bool {

@@ -119,6 +119,9 @@ mod tests {
         for log in [
             "2027-01-05T04:00:00Z thread 'w' panicked at src/a.rs:3:4:\nboom",
             "[db] thread 'w' panicked at src/a.rs:3:4:\n[db] boom",
+            "panicked at src/a.rs:3:4:\nboom",
+            "[2027-01-05T04:00:00Z ERROR db] panicked at src/a.rs:3:4:\nboom",
+            "panicked at 'boom', src/a.rs:3:4",
             "db-1 | panic: index out of range",
             "04:00:00 Exception in thread \"main\" java.lang.NullPointerException",
             "04:00:09 Exception in thread a:\n04:00:10 Traceback (most recent call last):\n\
@@ -135,6 +138,8 @@ mod tests {
     fn a_quoted_crash_is_none() {
         for log in [
             "04:00:00 WARN a peer answered panic: no",
+            "04:00:00 WARN a plugin panicked at src/a.rs:3:4:",
+            "the peer has panicked at src/a.rs:3:4:",
             "04:00:00 the peer said panic: no",
             "04:00:00 WARN Traceback (most recent call last):\n  File \"a.py\", line 1\nKeyError: 1",
             r#"{"level":"info","msg":"installed a handler for each uncaught exception"}"#,

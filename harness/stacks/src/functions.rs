@@ -11,7 +11,7 @@ use object::{
     Endianness, Object, ObjectSection, ObjectSegment, ObjectSymbol, ReadCache, SymbolKind,
 };
 
-use crate::rust_names::{source_name, without_trait};
+use crate::names::{source_name, without_trait};
 
 /// The ELF sections with Go's function table: in programs with fixed addresses, and in position-independent ones.
 pub(crate) const GO_SECTIONS: [&str; 2] = [".gopclntab", ".data.rel.ro.gopclntab"];

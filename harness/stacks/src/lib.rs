@@ -3,10 +3,10 @@
 //! The caller stops a thread and reads its registers and memory. Only x86-64 stacks are unwound.
 
 pub mod functions;
-mod rust_names;
+mod names;
 mod stack;
 mod unwinder;
 
-pub use rust_names::source_name;
-pub use stack::{CRASH_SIGNALS, Frame, Stack};
+pub use names::source_name;
+pub use stack::{CRASH_SIGNALS, Frame, Stack, recursing_function};
 pub use unwinder::{CodeMapping, Registers, Unwinder};

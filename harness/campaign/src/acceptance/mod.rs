@@ -166,7 +166,14 @@ impl Entry {
             |list: &[Signature], seen: &Signature| list.iter().any(|own| own.matches_failure(seen));
         // Every defect may end in a silent crash, so that signature alone identifies none.
         let identifies = |seen: &Signature| {
-            lists(&self.failures, seen) && !(seen.is_silent_crash() && self.leave_out.is_empty())
+            // Nor does a stack overflow without its function. The entries of earlier releases have no function.
+            let is_anonymous = |own: &Signature| {
+                own.function.is_some() && [own, seen].iter().any(|it| it.is_anonymous_overflow())
+            };
+            let is_specific = |own: &Signature| !seen.is_silent_crash() && !is_anonymous(own);
+            self.failures.iter().any(|own| {
+                own.matches_failure(seen) && (is_specific(own) || !self.leave_out.is_empty())
+            })
         };
         let had = run.had_before(std::slice::from_ref(failure));
         // Wrong data does not reveal its cause, and a stronger fault has its own ways to lose data.
@@ -301,7 +308,8 @@ impl Entry {
 
     /// Refuses an entry whose failure is a crash without a message or a location.
     pub fn check_silent_crash(&self) -> Result<(), String> {
-        match self.failures.iter().find(|it| it.is_silent_crash() && self.leave_out.is_empty()) {
+        let is_silent = |it: &Signature| it.is_silent_crash() || it.is_anonymous_overflow();
+        match self.failures.iter().find(|it| is_silent(it) && self.leave_out.is_empty()) {
             None => Ok(()),
             Some(crash) => Err(format!(
                 "“{crash}” cannot be accepted, because every silent crash looks like that\n\

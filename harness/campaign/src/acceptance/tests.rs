@@ -98,6 +98,23 @@ fn a_silent_crash_is_accepted_only_beside_another_failure_or_with_a_trigger_that
 }
 
 #[test]
+fn a_stack_overflow_is_accepted_only_by_its_function() {
+    let released =
+        "check = 'crash', ended = 'SIGABRT', message = 'fatal runtime error: stack overflow'";
+    let [walk, replay, unknown] =
+        ["walk", "replay", ""].map(|it| format!("{released}, function = '{it}'"));
+    let accepts = |listed: &str| {
+        let accepted = Accepted { entries: vec![Entry::example(&[], &[listed])] };
+        [&walk, &replay, &unknown]
+            .map(|seen| accepted.unaccepted_failures(&Evidence::example(&[], &[seen])).is_empty())
+    };
+    assert_eq!(accepts(&walk), [true, false, false]);
+    assert_eq!(accepts(&unknown), [false; 3]);
+    assert!(Entry::example(&[], &[&unknown]).check_silent_crash().is_err());
+    assert_eq!(accepts(released), [true; 3]);
+}
+
+#[test]
 fn entries_of_earlier_releases_still_name_their_recoveries() {
     let names = |fields: &str, asked: &str, answer: &str| {
         let seen = runner::failure::Failure::unrecovered(None, asked, Some(answer), String::new());

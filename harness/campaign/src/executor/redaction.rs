@@ -81,9 +81,10 @@ impl Redactor {
         let general = |text: &String| {
             String::from_utf8_lossy(&self.replace(text.as_bytes(), true, |_, _| {})).into_owned()
         };
-        let [message, location] =
-            [&signature.message, &signature.location].map(|it| it.as_ref().map(general));
-        Signature { message, location, ..signature.clone() }
+        let [message, cause, location] =
+            [&signature.message, &signature.cause, &signature.location]
+                .map(|it| it.as_ref().map(general));
+        Signature { message, cause, location, ..signature.clone() }
     }
 
     fn replace<'a>(
@@ -204,7 +205,7 @@ fn spellings(text: &str) -> String {
 fn is_in_signature(before: &[u8]) -> bool {
     let line = before[before.len().saturating_sub(FIELD_MAX)..].rsplit(|it| *it == b'\n').next();
     let line = line.unwrap_or_default().trim_ascii_start();
-    ["\"message\": ", "\"location\": ", "message = ", "location = "]
+    ["\"message\": ", "\"cause\": ", "\"location\": ", "message = ", "cause = ", "location = "]
         .iter()
         .any(|it| line.starts_with(it.as_bytes()))
 }

@@ -32,7 +32,7 @@ pub use self::evidence::{
 };
 pub use self::faults_and_settings::FaultsAndSettings;
 pub use self::kind::{Crash, Kind, LoggedLine, Span};
-pub use self::signature::{ANY, PANICKED, Signature, without_numbers};
+pub use self::signature::{ANY, PANICKED, Signature, identity_of, without_numbers};
 pub use self::trigger::Trigger;
 pub(crate) use report::checklist::ENDS;
 pub use report::checklist::{
@@ -253,7 +253,7 @@ impl Failure {
         answer: Option<&str>,
         sentence: String,
     ) -> Failure {
-        let said = without_numbers(ClientFailure::words_of_system(answer.unwrap_or_default()));
+        let said = identity_of(ClientFailure::words_of_system(answer.unwrap_or_default()));
         let signature = Signature {
             asked: Some(asked.to_owned()),
             message: Some(said).filter(|said| !said.is_empty() || asked == STATUS),

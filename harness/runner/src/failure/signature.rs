@@ -1,11 +1,14 @@
 //! [`Signature`]: the part of a failure that is the same in every run that hits the same defect.
 
+mod released;
+mod text;
+
 use std::fmt;
 
 use platform::output;
 use serde::{Deserialize, Serialize};
-use systems::ClientFailure;
 
+pub use self::text::{identity_of, without_numbers};
 use super::{
     COMMANDS, COUNTER_TOO_LOW, CRASH, IMPOSSIBLE_RESULT, LOSSES, LOST_WRITE, NOT_LINEARIZABLE,
     POSSIBLE_LOSS, RECOVERY, REPLICA_BEHIND, REPLICAS, SPIN, STALE_READ, START, STATUS, WENT_BACK,
@@ -46,11 +49,6 @@ const CYCLES: [&str; 5] = ["G0", "G1c", "G-single", "G-nonadjacent", "G2-item"];
 /// The suffixes of the forms of a cycle, from the most severe to the mildest. The milder forms are
 /// cycles only with edges of process order or of real-time order.
 const CYCLE_SUFFIXES: [&str; 3] = ["", "-process", "-realtime"];
-/// Names of months and weekdays in log timestamps, which [`without_numbers`] treats as numbers.
-const DATE_WORDS: [&str; 19] = [
-    "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec", "Mon",
-    "Tue", "Wed", "Thu", "Fri", "Sat", "Sun",
-];
 
 /// Identifies a failure across runs. A signature leaves out what varies between runs (node, time,
 /// numbers) and Breakwater's own wording, which may change between releases.
@@ -75,12 +73,19 @@ pub struct Signature {
     /// has none, so that it is the same failure whether or not it ends its process.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ended: Option<String>,
-    /// The error or panic message of the system under test, normalised by [`without_numbers`].
+    /// The error or panic message of the system under test, normalised by [`identity_of`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
+    /// For a Go panic: the further lines of its message, such as joined errors.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cause: Option<String>,
     /// For a crash: the function and the source file of its root cause.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub location: Option<String>,
+    /// For a crash: the program's own function, from its log or from a traced stack; empty if neither names one. A
+    /// pattern without this field is of an earlier release or of a user, and matches every `cause`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub function: Option<String>,
 }
 
 impl Signature {
@@ -103,43 +108,44 @@ impl Signature {
     }
 
     /// Whether `self`, taken as a pattern, matches the failure `seen`. This is the only definition
-    /// of "the same failure": all fields must be equal, except that `self` may omit its check and
-    /// its workload, and may contain the wildcard [`ANY`]. Either may come from an export.
+    /// of "the same failure": all fields must be equal, except that `self` may omit its check, its
+    /// workload and its function, and may contain the wildcard [`ANY`]. Either may come from an export.
+    /// Functions are compared only if both are known.
     pub fn matches_failure(&self, seen: &Signature) -> bool {
         let fits = |own: &Option<String>, seen: &Option<String>| {
             let [own, seen] = [own, seen].map(|it| it.as_deref().unwrap_or_default());
             matches(own, seen) || is_export_of(own, seen) || is_export_of(seen, own)
         };
-        let is_operation = |it: &Signature| matches!(it.asked.as_deref(), Some("read" | "write"));
+        // A stored failure of an earlier release may have the folder of its run.
+        let message = seen.message.as_deref().map(text::without_run_folder);
+        let seen = &Signature { message, ..seen.clone() };
+        let mut own =
+            if self.function.is_none() { released::upgraded(self, seen) } else { self.clone() };
         // A read and a write that fail with the same answer count as equal. Which of the two a
         // recovering node gets depends on what it happened to serve before the first fault.
-        if is_operation(self) && is_operation(seen) && self.asked != seen.asked {
-            return self.matches_failure(&Signature { asked: self.asked.clone(), ..seen.clone() });
+        if [&own, seen].iter().all(|it| matches!(it.asked.as_deref(), Some("read" | "write"))) {
+            own.asked.clone_from(&seen.asked);
         }
-        if let Some(message) = self.upgraded_message().filter(|_| self.message != seen.message) {
-            return Signature { message: Some(message.to_owned()), ..self.clone() }
-                .matches_failure(seen);
+        // The same crash may have a function in one run and none in another, because only some runs are traced.
+        if own.own_function().and(seen.own_function()).is_none() {
+            own.function.clone_from(&seen.function);
         }
-        if self.has_anomaly(&[NOT_LINEARIZABLE]) && seen.has_anomaly(&KINDS_OF_NOT_LINEARIZABLE) {
-            return Signature { anomaly: seen.anomaly.clone(), ..self.clone() }
-                .matches_failure(seen);
-        }
-        (self.check.is_empty() || matches(&self.check, &seen.check))
-            && (self.workload.is_none() || fits(&self.workload, &seen.workload))
-            && self.details().into_iter().zip(seen.details()).all(|(own, seen)| fits(own, seen))
+        (own.check.is_empty() || matches(&own.check, &seen.check))
+            && (own.workload.is_none() || fits(&own.workload, &seen.workload))
+            && own.details().into_iter().zip(seen.details()).all(|(own, seen)| fits(own, seen))
     }
 
-    /// If `self` is a failed recovery that an earlier release stored, returns its message in
-    /// today's form. Those releases dropped the error of a status request, and kept the harness's
-    /// own words in the message.
-    fn upgraded_message(&self) -> Option<&str> {
-        match self.message.as_deref() {
-            _ if self.check != RECOVERY || self.follows_exit() => None,
-            None => (self.asked.as_deref() == Some(STATUS)).then_some(ANY),
-            Some(message) => {
-                Some(ClientFailure::words_of_system(message)).filter(|it| *it != message)
-            }
-        }
+    /// Whether this is the signature `logged`, perhaps with the function that a traced stack has added.
+    pub(crate) fn is_traced_form_of(&self, logged: &Signature) -> bool {
+        self == logged
+            || logged.location.is_none()
+                && logged.own_function().is_none()
+                && *logged == Signature { function: logged.function.clone(), ..self.clone() }
+    }
+
+    /// The program's own function in a crash, if it is known.
+    pub fn own_function(&self) -> Option<&str> {
+        self.function.as_deref().filter(|it| !it.is_empty())
     }
 
     pub fn has_anomaly(&self, anomalies: &[&str]) -> bool {
@@ -186,6 +192,13 @@ impl Signature {
         self.check == CRASH && self.name.is_none() && self.location.is_none() && has_only_signal
     }
 
+    /// Whether this failure is a stack overflow in an unknown function. Every endless recursion looks like that.
+    pub fn is_anonymous_overflow(&self) -> bool {
+        self.function.as_deref() == Some("")
+            && self.location.is_none()
+            && self.message.as_ref().is_some_and(|it| it.contains("stack overflow"))
+    }
+
     /// Whether this failure is a crash or a hang.
     pub fn is_outage(&self) -> bool {
         self.check == CRASH || self.is_hang()
@@ -202,7 +215,7 @@ impl Signature {
     /// Whether a campaign's report lists `self` and `seen` in one row. This is looser than
     /// [`Signature::matches_failure`], and is never used to accept a failure: the workload is ignored, the
     /// messages of a test command may differ in one word, such as a random name, and those of a crash
-    /// may differ in the value that they print.
+    /// may differ in the value that they print. Those of a failed recovery need only the same last cause.
     pub fn resembles(&self, seen: &Signature) -> bool {
         let [own, other] = [self, seen]
             .map(|it| Vec::from_iter(it.message.iter().flat_map(|text| text.split(' '))));
@@ -212,12 +225,27 @@ impl Signature {
             && own.iter().zip(&other).filter(|(own, other)| own != other).count() == 1;
         let is_alike =
             is_alike || self.without_values().is_some_and(|it| Some(it) == seen.without_values());
+        let is_alike = is_alike
+            || self
+                .last_cause_of_refusal()
+                .is_some_and(|it| Some(it) == seen.last_cause_of_refusal());
         let message = if is_alike { &seen.message } else { &self.message };
         // Each workload has its own name for a lost write.
         self.is_loss() && seen.is_loss()
             // A node may still answer a status request just before it hangs.
             || self.is_silent_hang() && seen.is_silent_hang()
             || Signature { message: message.clone(), ..self.in_any_workload() }.matches_failure(seen)
+    }
+
+    /// The end of the error with which a node that has not recovered refuses requests. The wrappers before it
+    /// depend on the request.
+    fn last_cause_of_refusal(&self) -> Option<&str> {
+        self.message
+            .as_deref()
+            .filter(|_| self.is_hang())?
+            .rsplit(": ")
+            .next()
+            .filter(|it| it.contains(' '))
     }
 
     /// The parts of a crash's message beside the values that it prints: texts in quotes, and all from
@@ -235,8 +263,10 @@ impl Signature {
         })
     }
 
-    fn details(&self) -> [&Option<String>; 6] {
-        [&self.anomaly, &self.name, &self.asked, &self.ended, &self.message, &self.location]
+    fn details(&self) -> [&Option<String>; 8] {
+        let Signature { anomaly, name, asked, ended, message, cause, location, function, .. } =
+            self;
+        [anomaly, name, asked, ended, message, cause, location, function]
     }
 
     /// A pattern that matches this failure in any workload. For a stale read the pattern also
@@ -321,7 +351,7 @@ impl Signature {
 /// Formats the signature as one line, such as `set-full: lost-element, in the workload set`.
 impl fmt::Display for Signature {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let parts = [&self.check].into_iter().chain(self.details().into_iter().take(5).flatten());
+        let parts = [&self.check].into_iter().chain(self.details().into_iter().take(6).flatten());
         let parts = parts.map(String::as_str).filter(|part| !part.is_empty() && *part != ANY);
         let mut text = Vec::from_iter(parts).join(": ");
         text.extend(
@@ -329,6 +359,16 @@ impl fmt::Display for Signature {
                 .iter()
                 .filter(|location| *location != ANY)
                 .map(|location| format!(", at {location}")),
+        );
+        let is_named = |function: &&str| {
+            *function == ANY
+                || self
+                    .location
+                    .as_ref()
+                    .is_some_and(|it| it.split(" in ").next() == Some(function))
+        };
+        text.extend(
+            self.own_function().filter(|it| !is_named(it)).map(|it| format!(", from {it}")),
         );
         text.extend(self.workload.iter().map(|workload| format!(", in the workload {workload}")));
         formatter.write_str(&output::one_line(&text))
@@ -354,38 +394,6 @@ fn is_export_of(exported: &str, text: &str) -> bool {
     exported.contains(&hidden)
         && !exported.contains(ANY)
         && matches(&exported.replace(&hidden, &format!("{ANY}/")), text)
-}
-
-/// Replaces each number, address, timestamp or list of them in `text` with `#`, because they differ
-/// between runs. For example, `page 17 is lost` becomes `page # is lost`.
-pub fn without_numbers(text: &str) -> String {
-    const WITHIN_NUMBERS: [char; 7] = ['.', ',', ':', '-', '/', '+', ' '];
-    let mut plain = String::new();
-    // The system must not be able to write a wildcard into an entry.
-    for piece in
-        text.trim().replace(ANY, "(any)").split_inclusive(|sign: char| !sign.is_alphanumeric())
-    {
-        let word = piece.trim_end_matches(|sign: char| !sign.is_alphanumeric());
-        let first_digit = word.find(|sign: char| sign.is_ascii_digit());
-        let is_hex = word.chars().all(|sign| sign.is_ascii_hexdigit());
-        let continues_id = is_hex && word.len() >= 4 && plain.ends_with("#-");
-        if first_digit.is_some_and(|first| first == 0 || is_hex)
-            || continues_id
-            || DATE_WORDS.contains(&word)
-        {
-            let before = plain.trim_end_matches(WITHIN_NUMBERS);
-            match before.ends_with('#') {
-                true => plain.truncate(before.len()),
-                false if plain.ends_with(" -") => plain.replace_range(plain.len() - 1.., "#"),
-                false => plain.push('#'),
-            }
-        } else {
-            plain += &word[..first_digit.unwrap_or(word.len())];
-            plain.extend(first_digit.map(|_| '#'));
-        }
-        plain += &piece[word.len()..];
-    }
-    plain
 }
 
 impl Signature {
@@ -414,18 +422,6 @@ mod tests {
         ] {
             assert_eq!(crash(one).matches_failure(&crash(other)), is_same, "{one} {other}");
             assert_eq!(crash(other).matches_failure(&crash(one)), is_same, "{other} {one}");
-        }
-    }
-
-    #[test]
-    fn only_numbers_leave_a_message() {
-        for (text, plain) in [
-            ("2026-11-22T13:05:01.3Z ERROR n2 lost 1.5s", "# ERROR n# lost #"),
-            ("7:M 31 Dec 2026 10:00:01.5 no log", "#:M # no log"),
-            ("peer 10.0.0.2:80 (a3f9) has [1, 2, 3], not -4", "peer # (#) has [#], not #"),
-            ("bad face at 0xc000, é3 {any}", "bad face at #, é# (any)"),
-        ] {
-            assert_eq!(without_numbers(text), plain);
         }
     }
 

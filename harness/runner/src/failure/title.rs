@@ -169,20 +169,34 @@ fn shorten_quote(text: &str) -> String {
     // An uncaught exception of C++ has its message after its type.
     let text = text.split_once("what():  ").map_or(text, |(_, message)| message);
     // A leading `#` stands for the timestamp of a log line.
-    words::shorten(text.trim_prefix("# "), QUOTE_MAX)
+    let text = text.trim_prefix("# ");
+    // The cause of an error comes last, so a long text loses the words in its middle.
+    let fits = |part: &&str, limit| part.chars().count() <= limit;
+    let spaces = || text.match_indices(' ').map(|(at, _)| at);
+    let start = spaces().map(|at| &text[..at]).take_while(|it| fits(it, QUOTE_MAX / 3)).last();
+    let left = QUOTE_MAX - start.map_or(0, |it| it.chars().count());
+    let ends = || spaces().map(|at| (&text[..at], &text[at..])).filter(|(_, end)| fits(end, left));
+    let end = ends().find(|(before, _)| before.ends_with([':', ';'])).or_else(|| ends().next());
+    match start.zip(end) {
+        Some((start, (_, end))) if !fits(&text, QUOTE_MAX) => format!("{start} …{end}"),
+        _ => words::shorten(text, QUOTE_MAX),
+    }
 }
 
 /// The message of a crash, or else its signal or exit status.
 fn error_of_crash(signature: &Signature) -> Option<String> {
     let mut texts = [&signature.message, &signature.ended].into_iter().flatten();
-    texts.find(|text| !text.is_empty() && *text != ANY).map(|text| shorten_quote(text))
+    let error = texts.find(|text| !text.is_empty() && *text != ANY)?;
+    let cause = signature.cause.as_ref().map(|cause| format!("; {cause}")).unwrap_or_default();
+    Some(shorten_quote(&format!("{error}{cause}")))
 }
 
 /// The function in which a failure happened, or its source file if only that is known.
 fn place(failure: &Failure) -> Option<String> {
     let logged = failure.signature.location.as_deref().filter(|it| *it != ANY);
     let logged = logged.and_then(|location| location.split(" in ").next());
-    let function = logged.or_else(|| failure.stack()?.function.as_deref())?;
+    let own = failure.signature.own_function().filter(|it| *it != ANY);
+    let function = own.or(logged).or_else(|| failure.stack()?.function.as_deref())?;
     // The name of a Go function begins with the path of its package.
     let is_of_go = failure.signature.location.as_ref().is_none_or(|it| it.contains(".go"));
     let short = function.rsplit_once('/').filter(|(_, name)| is_of_go && name.contains('.'));
@@ -228,6 +242,16 @@ mod tests {
 
     use super::*;
     use crate::failure::Crash;
+
+    #[test]
+    fn a_long_quote_keeps_its_last_cause() {
+        let error = "Error: cannot start the replica of this node: while opening the store: while reading its log: entry is missing";
+        assert_eq!(
+            shorten_quote(error),
+            "Error: cannot start the … while opening the store: while reading its log: entry is missing"
+        );
+        assert_eq!(shorten_quote("cannot start: no vote"), "cannot start: no vote");
+    }
 
     #[test]
     fn the_title_of_a_crash_begins_with_its_error_and_names_its_function() {

@@ -12,7 +12,7 @@ use systems::own_load::{ASSERT, FIRST, failed_command, is_failure};
 use workloads::checker::{Anomaly, Check, Verdict, commonest_error};
 use workloads::history::{Event, EventKind, Value};
 
-use crate::failure::{COMMANDS, Failure, Signature, without_numbers};
+use crate::failure::{COMMANDS, Failure, Signature, identity_of};
 use crate::run::prepare::resolved::ResolvedRun;
 
 const NAME: &str = COMMANDS;
@@ -140,7 +140,7 @@ pub(in crate::run) fn failures(events: &[Event]) -> Vec<Failure> {
         let signature = Signature {
             name: Some(name(operation).to_owned()),
             ended: Some(format!("status {}", ended.status)),
-            message: Some(without_numbers(&ended.last_lines.join(" | ")))
+            message: Some(identity_of(&ended.last_lines.join(" | ")))
                 .filter(|lines| !lines.is_empty()),
             ..Signature::of_check(NAME)
         };

@@ -139,9 +139,9 @@ impl ProofOfService {
         self.missing.retain(|wanted| !(wanted.is_attempt(completion) && is_ok(completion)));
         for wanted in self.missing.iter_mut().filter(|wanted| wanted.is_attempt(completion)) {
             let error = completion.error.as_deref().filter(|error| !error.is_empty());
-            let error = words::shorten(error.unwrap_or("no error"), ERROR_MAX);
-            wanted.last_error = Some(error.clone());
-            *wanted.errors.entry(error).or_default() += 1;
+            let error = error.unwrap_or("no error");
+            wanted.last_error = Some(error.to_owned());
+            *wanted.errors.entry(words::shorten(error, ERROR_MAX)).or_default() += 1;
         }
     }
 

@@ -18,7 +18,7 @@ use systems::LogRules;
 use super::expected_errors::Expected;
 use super::node_logs::{RAISED_IN, tail};
 use super::{crash_report, excuses};
-use crate::failure::{CRASH, Crash, Failure, Kind, Signature, without_numbers};
+use crate::failure::{CRASH, Crash, Failure, Kind, Signature, identity_of};
 use crate::node_journal::Exit;
 
 /// The file with the failures that were observed on the running nodes, such as crashes. A run
@@ -97,7 +97,9 @@ pub(in crate::run) fn of_node(
             }
             _ => {}
         }
-        if let Some(known) = listed.iter_mut().find(|known| known.signature == failure.signature) {
+        if let Some(known) =
+            listed.iter_mut().find(|known| known.signature.is_traced_form_of(&failure.signature))
+        {
             if known.logged_line().is_some_and(|line| line.offset == entry.first.offset) {
                 known.caused_by.clone_from(&failure.caused_by);
             }
@@ -283,13 +285,15 @@ pub(in crate::run) fn of_child(node: NodeId, program: &str, exit: &Exit) -> Fail
     as_crash(Failure::new(signature, Some(node), sentence), exit)
 }
 
-/// `failure` as the crash that has ended with `exit`. The sentence gets the function of the stack, unless the log has
-/// named a place.
+/// `failure` as the crash that has ended with `exit`. The sentence and the signature get the function of the stack,
+/// unless the log has named a place.
 fn as_crash(mut failure: Failure, exit: &Exit) -> Failure {
     let function = exit.stack.as_ref().and_then(|stack| stack.function.as_ref());
     if let Some(function) = function
         && failure.signature.location.is_none()
+        && failure.signature.own_function().is_none()
     {
+        failure.signature.function = Some(function.clone());
         failure.check.summary += &format!("{RAISED_IN}{function}]");
     }
     let crash = Crash {
@@ -303,6 +307,6 @@ fn as_crash(mut failure: Failure, exit: &Exit) -> Failure {
 
 /// The failure that a background client or a watcher has reported in these words.
 pub(in crate::run) fn reported(sentence: String) -> Failure {
-    let message = Some(without_numbers(&sentence));
+    let message = Some(identity_of(&sentence));
     Failure::new(Signature { message, ..Signature::of_check(CRASH) }, None, sentence)
 }

@@ -1,6 +1,5 @@
 //! Finds the program's own frame in a stack trace of Rust, Go, C, C++, Java, Python or Node.js. Pure.
 
-use std::borrow::Cow;
 use std::path::Path;
 
 /// Functions that only report a crash, or that the crashed code has called.
@@ -24,24 +23,27 @@ const LIBRARY_FOLDERS: [(&str, usize); 5] = [
     ("/rustc/", 1),
 ];
 
+/// More parts of the paths of libraries. Go's `-trimpath` leaves `example.org/raft@v1.2.0/log.go`.
+const OTHER_LIBRARIES: [&str; 3] = ["@v", "vendor/", "/git/checkouts/"];
+
 /// A place in a program. The function or the file is empty if the trace does not name it.
 #[derive(Debug, Default, Clone)]
 pub(super) struct Frame<'a> {
-    pub(super) function: Cow<'a, str>,
+    pub(super) function: String,
     file: &'a str,
     pub(super) line: Option<u32>,
 }
 
 impl<'a> Frame<'a> {
     /// `place` is `FILE`, `FILE:LINE` or `FILE:LINE:COLUMN`.
-    pub(super) fn new(function: impl Into<Cow<'a, str>>, place: &'a str) -> Frame<'a> {
+    pub(super) fn new(function: &str, place: &'a str) -> Frame<'a> {
         let (mut file, mut line) = (place.trim_start_matches("file://"), None);
         while let Some((before, number)) = file.rsplit_once(':')
             && let Ok(number) = number.parse()
         {
             (file, line) = (before, Some(number));
         }
-        Frame { function: function.into(), file, line }
+        Frame { function: stacks::source_name(function), file, line }
     }
 
     /// Such as `append in wal/log.py`. `project` is the folder of the adapter file.
@@ -49,6 +51,12 @@ impl<'a> Frame<'a> {
         let path = path_in_project(self.file, project);
         let joint = if self.function.is_empty() || path.is_empty() { "" } else { " in " };
         format!("{}{joint}{path}", self.function)
+    }
+
+    /// Whether the file is in the folder of a package manager.
+    pub(super) fn is_of_library(&self) -> bool {
+        let mut folders = LIBRARY_FOLDERS.iter().map(|(folder, _)| folder).chain(&OTHER_LIBRARIES);
+        folders.any(|folder| self.file.contains(folder))
     }
 
     pub(super) fn is_of_runtime(&self) -> bool {
@@ -73,6 +81,23 @@ impl<'a> Frame<'a> {
 
 /// The innermost frame of a stack trace that is outside of the language's runtime.
 pub(super) fn own_frame(lines: &[String]) -> Option<Frame<'_>> {
+    outside_of_runtime(lines).next()
+}
+
+/// The program's own function in a stack trace: the one that has called into a library, if the crash is in one.
+pub(super) fn own_function(lines: &[String]) -> Option<String> {
+    outside_of_runtime(lines).find(|frame| !frame.is_of_library()).map(|frame| frame.function)
+}
+
+/// The function whose recursion has overflowed the stack.
+pub(super) fn recursing_function(lines: &[String]) -> Option<String> {
+    let frames = Vec::from_iter(outside_of_runtime(lines));
+    let own = Vec::from_iter(frames.iter().filter(|it| !it.is_of_library()).map(|it| &it.function));
+    stacks::recursing_function(&own).map(|function| (*function).clone())
+}
+
+/// The frames of the crashed thread that are outside of the language's runtime, the innermost first.
+fn outside_of_runtime(lines: &[String]) -> impl Iterator<Item = Frame<'_>> {
     // Go prints the crashed goroutine first.
     let mut goroutines = (0..lines.len()).filter(|it| lines[*it].starts_with("goroutine "));
     let lines = &lines[..goroutines.nth(1).unwrap_or(lines.len())];
@@ -80,7 +105,7 @@ pub(super) fn own_frame(lines: &[String]) -> Option<Frame<'_>> {
     let start = lines.iter().rposition(is_interruption).unwrap_or(0);
     let frames = (start..lines.len())
         .filter_map(|at| parse(&lines[at], lines.get(at + 1).map_or("", |next| next.trim())));
-    frames.into_iter().find(|frame| !frame.is_of_runtime())
+    frames.filter(|frame| !frame.is_of_runtime())
 }
 
 /// The frame that begins in `line`. Go and Rust print its file in the `next` line.
@@ -118,10 +143,7 @@ fn parse<'a>(line: &'a str, next: &'a str) -> Option<Frame<'a>> {
     } else if let Some((_, rest)) = line.split_once(": ").filter(|it| it.0.parse::<u32>().is_ok()) {
         // 6: db::apply
         let function = rest.rsplit(" - ").next().filter(|it| it.contains("::"))?;
-        Some(Frame::new(
-            stacks::source_name(function.trim()),
-            next.strip_prefix("at ").unwrap_or_default(),
-        ))
+        Some(Frame::new(function.trim(), next.strip_prefix("at ").unwrap_or_default()))
     } else {
         // ./db(append+0x1c)[0x55d1]
         let (place, _) = line.rsplit_once("[0x").filter(|_| !line.contains(".so"))?;

@@ -156,9 +156,10 @@ impl MissingRead {
     fn failure(&self) -> Failure {
         let Invocation { f, key, value } = &self.invocation;
         let key = words::shorten(&key.as_ref().unwrap_or(value).to_string(), TEXT_MAX);
-        let error = words::shorten(self.error.as_deref().unwrap_or("no error"), TEXT_MAX);
-        let sentence = format!("the final `{f}` of {key} never succeeded (last error: {error})");
-        Failure::unrecovered(None, "final read", Some(&error), sentence)
+        let error = self.error.as_deref().unwrap_or("no error");
+        let shown = words::shorten(error, TEXT_MAX);
+        let sentence = format!("the final `{f}` of {key} never succeeded (last error: {shown})");
+        Failure::unrecovered(None, "final read", Some(error), sentence)
     }
 }
 

@@ -1,11 +1,41 @@
-//! Gives a function of Rust one name, whichever compiler has built it. Pure.
+//! Gives a function one name, whichever compiler has built it, and whether the name comes from a
+//! symbol or from a log. Pure.
 //!
 //! The symbol mangling `v0` names a method `<db::Log<u8>>::append::<&str>`, with one name for each
 //! instance. Users write `db::Log::append`, and findings are grouped and accepted under that name.
 
-/// The name without the brackets around the type of a method, without generic arguments of that type
-/// or of the function, and without the numbers of closures. Names of the legacy mangling stay unchanged.
+/// The beginnings of what compilers append to the name of a copy or a part of a function.
+const SUFFIXES: [&str; 6] = [" [clone ", ".cold", ".isra.", ".constprop.", ".part.", ".llvm."];
+/// Minimum number of digits in a hash of the Rust compiler.
+const HASH_MIN: usize = 8;
+
+/// The name without hashes and suffixes of the compiler, without the brackets around the type of a method,
+/// without generic arguments of that type or of the function, and without the numbers of closures.
 pub fn source_name(demangled: &str) -> String {
+    // Only a number may follow, because `db.coldStart` is a function of Go.
+    let is_suffix = |at: usize, suffix: &str| {
+        let rest = &demangled[at + suffix.len()..];
+        suffix.starts_with(' ')
+            || rest.split('.').next().is_some_and(|it| it.bytes().all(|it| it.is_ascii_digit()))
+    };
+    let starts =
+        SUFFIXES.iter().filter_map(|it| demangled.find(it).filter(|at| is_suffix(*at, it)));
+    without_generics(&without_hashes(&demangled[..starts.min().unwrap_or(demangled.len())]))
+}
+
+/// A full backtrace has `db[3f1c5e0a]::f`, or `db::f::h3f1c5e0a9b7d2468` with the legacy mangling.
+fn without_hashes(name: &str) -> String {
+    let is_hash = |it: &str| it.len() >= HASH_MIN && it.bytes().all(|it| it.is_ascii_hexdigit());
+    let name =
+        name.rsplit_once("::h").filter(|(_, hash)| is_hash(hash)).map_or(name, |(name, _)| name);
+    let plain = |part: &str| match part.strip_suffix("]::").and_then(|it| it.rsplit_once('[')) {
+        Some((of_crate, hash)) if is_hash(hash) => format!("{of_crate}::"),
+        _ => part.to_owned(),
+    };
+    name.split_inclusive("]::").map(plain).collect()
+}
+
+fn without_generics(demangled: &str) -> String {
     let (mut name, mut rest) = match bracketed(demangled) {
         Some((owner, rest)) if rest.starts_with("::") => (owner_name(owner), rest),
         _ => (String::new(), demangled),
@@ -81,6 +111,11 @@ mod tests {
             ("<db::Log<<db::A as db::B>::f::{closure#1}>>::append", "db::Log::append"),
             ("db::f::<u8>::{closure#0}::{closure#12}", "db::f::{{closure}}::{{closure}}"),
             ("<db::Log as db::Store>::put::<u8>", "<db::Log as db::Store>::put"),
+            ("<db[9f2c1a7be04d]::Log as core[1c0ffee5]::Eq>::eq", "<db::Log as core::Eq>::eq"),
+            ("db::apply::h0123456789abcdef", "db::apply"),
+            ("flush.constprop.0.cold", "flush"),
+            ("db::flush [clone .cold]", "db::flush"),
+            ("db.coldStart", "db.coldStart"),
             ("<str>::split_at", "core::<impl str>::split_at"),
             ("<[db::Id]>::sort", "core::<impl [db::Id]>::sort"),
         ] {
