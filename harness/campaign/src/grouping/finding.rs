@@ -309,7 +309,7 @@ impl Finding {
         let outcomes = self.occurrences.iter().map(|it| &*it.run);
         let similar = Executions::of(outcomes.filter(|run| !same.contains(&run.id)));
         let remarks = [
-            (similar, "of these had only a similar failure"),
+            (similar, "with only a similar failure"),
             (self.elsewhere, "of other findings had it too"),
         ];
         let remarks = remarks.iter().filter(|(count, _)| *count != Executions::default());

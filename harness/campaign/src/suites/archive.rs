@@ -75,9 +75,10 @@ pub fn read(folder: &CampaignFolders) -> anyhow::Result<CampaignGroup> {
         let evaluation = record.evaluate();
         let mut summary = CampaignSummary::new(&night, &evaluation, record.totals_text(), failed);
         let items = FailingItems::new(record, &evaluation);
-        for repetition in record.runs.iter().filter(|run| run.repetition) {
-            for number in items.findings_of(repetition) {
-                summary.findings[number - 1].1.extend(repetition.folder.clone());
+        // A finding knows neither its repetitions nor the folders of its later runs.
+        for run in &record.runs {
+            for number in items.findings_of(run) {
+                summary.findings[number - 1].1.extend(run.folder.clone());
             }
         }
         let sample = OwnFile { owner: night.path, name: sample_report::FILE.into() };

@@ -30,8 +30,10 @@ const BYTES_MAX: usize = 1_000_000;
 const ERROR_MAX: usize = 80;
 /// Longest value in characters.
 const VALUE_MAX: usize = 40;
-/// Maximum number of lanes. An operation is left out if all of them are busy.
+/// The number of lanes from which processes share them.
 const LANES_MAX: usize = 256;
+/// Maximum number of lanes while all others are busy. Further operations at such a time are left out.
+const BUSY_LANES_MAX: usize = 1024;
 
 /// The section; empty without operations. `marked` are the operations of the counterexample.
 pub(crate) fn section(input: &ReportInput<'_>, marked: &[CounterexampleOperation]) -> Markup {
@@ -96,7 +98,7 @@ pub(crate) fn section(input: &ReportInput<'_>, marked: &[CounterexampleOperation
                 @if packed.drawn < all.len() {
                     " " strong { "This view has " (words::count(packed.drawn as u64)) " of " (words::format_count(all.len() as u64, "operation")) }
                     @if limit < all.len() { ": the slowest, and those around the " (focus_name) }
-                    @if packed.nodes_of_lanes.len() == LANES_MAX { ", and at most " (LANES_MAX) " at a time" }
+                    @if packed.nodes_of_lanes.len() == BUSY_LANES_MAX { ", and at most " (BUSY_LANES_MAX) " at a time" }
                     ". The metrics and charts above are made from the whole history."
                 }
             }
@@ -212,11 +214,13 @@ fn lanes_of_operations(
     for operation in operations {
         let (node, start) = (operation.node(), operation.invocation.time);
         let mut lane = lanes.iter().position(|it| it.0 == node && it.1 <= start);
-        if lane.is_none() && lanes.len() < LANES_MAX {
+        if lane.is_none() && lanes.len() >= LANES_MAX {
+            lane = lanes.iter().position(|it| it.1 <= start);
+        }
+        if lane.is_none() && lanes.len() < BUSY_LANES_MAX {
             lane = Some(lanes.len());
             lanes.push((node, 0));
         }
-        let lane = lane.or_else(|| lanes.iter().position(|it| it.1 <= start));
         if let Some(lane) = lane {
             lanes[lane] = (node, operation.end().unwrap_or(u64::MAX));
         }
@@ -413,17 +417,20 @@ mod tests {
 
     #[test]
     fn processes_share_lanes_if_they_are_too_many() {
-        let op = |position: u64| Op {
+        let op = |latency, position: u64| Op {
             process: position % 300,
             f: "read",
             start: position * 10,
-            latency: 15,
+            latency,
             outcome: EventKind::Ok,
         };
-        let events = fixtures::history(&Vec::from_iter((0..600).map(op)));
-        let operations = pair_events(&events);
-        let chosen = lanes_of_operations(&Vec::from_iter(&operations), &lanes(&operations));
-        assert_eq!(chosen, [Some(0), Some(1)].repeat(300));
+        let chosen = |latency| {
+            let events = fixtures::history(&Vec::from_iter((0..600).map(|it| op(latency, it))));
+            let operations = pair_events(&events);
+            lanes_of_operations(&Vec::from_iter(&operations), &lanes(&operations))
+        };
+        assert_eq!(chosen(15), [Some(0), Some(1)].repeat(300));
+        assert_eq!(chosen(2_995), Vec::from_iter((0..300).map(Some)).repeat(2));
     }
 
     #[test]
