@@ -11,7 +11,7 @@ use campaign::scheduling::{CONFIRMATIONS, KEPT_RUNS};
 use planted_bugs::Bug;
 use platform::output;
 use replica_test::{Found, Plan};
-use runner::failure::Signature;
+use runner::failure::{Signature, title};
 use runner::run::command_line::{quoted, with_arguments};
 use runner::run::records::own_files;
 
@@ -65,8 +65,15 @@ fn outcomes(
         found.measure(1, None);
         failure.guarantee =
             "The invariants of Raft, sessions, leases and watches hold, and the history is linearizable.".to_owned();
-        failure.summary = format!("in a simulated cluster: {}", found.violation);
-        failure.operations = found.story();
+        failure.summary = found.violation.to_string();
+        let story = found.story();
+        let kinds = Vec::from_iter(story.faults.iter().copied());
+        failure.title = format!("{} in a simulated cluster", output::one_line(&story.title));
+        if !kinds.is_empty() {
+            failure.title += &format!(", {}", title::seen_with(&kinds));
+        }
+        failure.explanation = vec![story.circumstances()];
+        failure.operations = story.lines;
         outcome.plan = found.plan.to_toml();
         outcome.portable_command = portable_command::with_file("replay", &outcome.plan);
         let purpose = RunPurpose::Repetition { of: outcome.id, stops_early: false };

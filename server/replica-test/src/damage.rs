@@ -22,6 +22,7 @@ use super::nemesis::FaultId;
 use super::node::ReplicaId;
 use super::report::Violation;
 use super::setup::DAMAGE;
+use super::story::Topic;
 use super::world::World;
 
 /// Interval at which the end of the last repair is polled for (microseconds).
@@ -138,7 +139,12 @@ impl World {
         let damage = LogDamage::ALL.choose(rng).copied().filter(|_| !rng.random_bool(STATE_LOST));
         let what = damage.map_or("its state".to_owned(), |damage| format!("log data ({damage:?})"));
         self.trace.record_event(self.now, format_args!("n{} loses {what}", node + 1));
-        self.trace.record_explanation(self.now, format_args!("n{} loses {what}", node + 1));
+        self.trace.note_nodes(
+            self.now,
+            Topic::Damage("corrupt-file"),
+            &[node],
+            format_args!("loses {what}"),
+        );
         for group in Vec::from_iter(self.nodes[node].hosted.keys().copied()) {
             self.remember_log(ReplicaId { node, group });
             let Some(hosted) = self.nodes[node].hosted.get_mut(&group) else { continue };

@@ -74,6 +74,7 @@ pub use options::{Checks, FaultIntensity, SimulationOptions, TraceMode};
 pub use plan::{Plan, PlanFinding};
 pub use search::{Attempt, ExploreArgs, Found, Search};
 pub use seeds::{Finding, SeedsSummary, in_parallel, run_seeds};
+pub use story::Story;
 pub use world::{run, run_plan_file};
 
 /// The setup parameters of a simulated cluster.

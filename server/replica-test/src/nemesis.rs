@@ -147,7 +147,7 @@ impl World {
                 let before = self.nemesis.rng.random_range(250_000..700_000);
                 self.network.congest(leader, self.now..self.now + before);
                 self.coverage.count(Counter::Congestions);
-                self.note_fault(&[leader], "gets its messages later and later", before);
+                self.note_fault(&[leader], "delay", "gets its messages later and later", before);
                 self.schedule(before, Event::Isolate { node: leader, duration });
             }
             Fault::Deaf => {
@@ -179,12 +179,12 @@ impl World {
             Fault::PauseLeader => self.pause(leader, duration),
             Fault::SlowDisk => {
                 self.coverage.count(Counter::SlowDisks);
-                self.note_fault(&[one], "syncs slowly", duration);
+                self.note_fault(&[one], "slow-disk", "syncs slowly", duration);
                 self.nodes[one].disk_slow_until = self.now + duration;
             }
             Fault::SlowApply => {
                 self.coverage.count(Counter::SlowApplies);
-                self.note_fault(&[leader, one], "applies slowly", duration);
+                self.note_fault(&[leader, one], "slow", "applies slowly", duration);
                 self.nodes[leader].apply_slow_until = self.now + duration;
                 self.nodes[one].apply_slow_until = self.now + duration;
             }
@@ -193,14 +193,19 @@ impl World {
                 self.coverage.count(Counter::SlowFollowers);
                 let before = self.nemesis.rng.random_range(50_000..200_000);
                 for node in everybody.filter(|node| *node != leader) {
-                    self.note_fault(&[node], "applies slowly", before + 600_000);
+                    self.note_fault(&[node], "slow", "applies slowly", before + 600_000);
                     self.nodes[node].apply_slow_until = self.now + before + 600_000;
                 }
                 self.schedule(before, Event::Isolate { node: leader, duration });
             }
             Fault::Storm => {
                 self.coverage.count(Counter::Storms);
-                self.note_fault(&Vec::from_iter(everybody), "has an unreliable network", duration);
+                self.note_fault(
+                    &Vec::from_iter(everybody),
+                    "loss",
+                    "has an unreliable network",
+                    duration,
+                );
                 self.network.storm_begins();
                 self.schedule(duration, Event::Undo(FaultId::Storm));
             }
@@ -228,7 +233,7 @@ impl World {
     /// Ends the safety phase: heals all faults, and injects no further ones.
     pub(super) fn heal_all(&mut self) {
         self.trace.record_event(self.now, format_args!("heal"));
-        self.trace.record_explanation(self.now, format_args!("all faults end"));
+        self.trace.note_nodes(self.now, Topic::Cluster, &[], format_args!("all faults end"));
         self.nemesis.retired = true;
         self.network.become_calm();
         for node in 0..self.nodes.len() {
@@ -273,9 +278,9 @@ impl World {
         self.network.cut_behind_flights(&links);
     }
 
-    fn note_fault(&mut self, nodes: &[usize], effect: &str, duration: u64) {
-        let event = format_args!("{} {effect} for {} ms", names(nodes), duration / 1_000);
-        self.trace.note(self.now, Topic::Fault(duration), event);
+    fn note_fault(&mut self, nodes: &[usize], kind: &'static str, effect: &str, duration: u64) {
+        let event = format_args!("{effect} for {} ms", duration / 1_000);
+        self.trace.note_nodes(self.now, Topic::Fault { kind: Some(kind), duration }, nodes, event);
     }
 
     fn either(&mut self, one: usize, other: usize) -> usize {
@@ -291,7 +296,7 @@ impl World {
         let (from, to): (Vec<_>, Vec<_>) =
             links.iter().copied().step_by(if is_mutual { 2 } else { 1 }).unzip();
         let effect = if is_mutual { "is cut off from" } else { "cannot send to" };
-        self.note_fault(&from, &format!("{effect} {}", names(&to)), duration);
+        self.note_fault(&from, "partition", &format!("{effect} {}", names(&to)), duration);
         self.schedule(duration, Event::Undo(FaultId::Partition(self.nemesis.partitions)));
     }
 
@@ -311,7 +316,7 @@ impl World {
     fn pause(&mut self, node: usize, duration: u64) {
         if self.nodes[node].is_up {
             self.coverage.count(Counter::Pauses);
-            self.note_fault(&[node], "is paused", duration);
+            self.note_fault(&[node], "pause", "is paused", duration);
             self.nodes[node].paused_until = self.now + duration;
             // When the process continues, it reads its sockets in any order, but each of them in
             // sequence.

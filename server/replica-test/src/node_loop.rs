@@ -18,6 +18,7 @@ use super::observe::DisplayMessage;
 use super::report::Violation;
 use super::setup::settings;
 use super::signal::ReplicaEvent;
+use super::story::Topic;
 use super::world::World;
 
 /// Maximum number of missed ticks that are delivered late, together with the next one.
@@ -35,7 +36,7 @@ impl World {
             self.coverage.add(Counter::SettingsChanged, u64::from(changed));
         }
         self.trace.record_event(self.now, format_args!("n{} starts", node + 1));
-        self.trace.record_explanation(self.now, format_args!("n{} starts", node + 1));
+        self.trace.note_nodes(self.now, Topic::Cluster, &[node], format_args!("starts"));
         let groups: Vec<GroupId> = self.nodes[node].hosted.keys().copied().collect();
         for group in groups {
             self.start_replica(ReplicaId { node, group });
@@ -88,12 +89,12 @@ impl World {
             lost += hosted.disk.crash(crash, self.now, &mut self.disk_rng);
         }
         self.coverage.add(Counter::LostWrites, lost as u64);
-        let (counter, event) = match crash {
-            Crash::Kill => (Counter::Kills, "is killed"),
-            Crash::PowerLoss => (Counter::PowerLosses, "loses power"),
+        let (counter, kind, event) = match crash {
+            Crash::Kill => (Counter::Kills, "kill", "is killed"),
+            Crash::PowerLoss => (Counter::PowerLosses, "power-loss", "loses power"),
         };
         self.coverage.count(counter);
-        self.trace.record_explanation(self.now, format_args!("n{} {event}", node + 1));
+        self.trace.note_nodes(self.now, Topic::Damage(kind), &[node], format_args!("{event}"));
         self.trace.record_event(self.now, format_args!("n{} down {crash:?} lost {lost}", node + 1));
         for group in Vec::from_iter(self.nodes[node].hosted.keys().copied()) {
             self.tear_write(ReplicaId { node, group });

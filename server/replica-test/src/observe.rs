@@ -61,8 +61,8 @@ impl World {
             self.trace.record_event(self.now, format_args!("{at} {role} of {term}"));
         }
         if newly_elected {
-            let topic = Topic::Leader(at.group, view.term.0);
-            self.trace.note(self.now, topic, format_args!("{at:#} leads in term {}", view.term));
+            let topic = Topic::Leader(view.term.0);
+            self.trace.note(self.now, topic, at, format_args!("leads in term {}", view.term));
         }
         let result = group.watch.on_step(view);
         if newly_elected && self.last_leader.insert(at.group, at.node) != Some(at.node) {
@@ -101,21 +101,17 @@ impl World {
             MessageType::MsgRequestVoteResponse if !message.reject => message.to,
             _ => return,
         };
-        let event = format_args!("{at:#} votes for n{candidate} in term {}", message.term);
-        self.trace.note(self.now, Topic::Vote(at.group, message.term), event);
+        let event = format_args!("votes for n{candidate} in term {}", message.term);
+        self.trace.note(self.now, Topic::Vote(message.term), at, event);
     }
 
     /// Notes that the replica does something with the log entries from `first` to `last`.
     pub(super) fn note_entries(&mut self, at: ReplicaId, does: &str, first: u64, last: u64) {
-        let topic = Topic::Entries(at.group, first..=last);
+        let topic = Topic::Entries(first..=last);
         if first == last {
-            self.trace.note(self.now, topic, format_args!("{at:#} {does} entry {last}"));
+            self.trace.note(self.now, topic, at, format_args!("{does} entry {last}"));
         } else if first < last {
-            self.trace.note(
-                self.now,
-                topic,
-                format_args!("{at:#} {does} entries {first} to {last}"),
-            );
+            self.trace.note(self.now, topic, at, format_args!("{does} entries {first} to {last}"));
         }
     }
 

@@ -17,6 +17,7 @@ use super::event::Event;
 use super::nemesis::FaultId;
 use super::node::{ReplicaId, Running};
 use super::requests::Ticket;
+use super::story::Topic;
 use super::world::{Group, World, address};
 
 /// Ticks that the operator waits for a change.
@@ -202,8 +203,12 @@ impl World {
             }
             let old = std::mem::replace(latest, (entry.index, new.clone())).1;
             self.trace.record_event(self.now, format_args!("members {} {new:?}", group.0));
-            self.trace
-                .record_explanation(self.now, format_args!("group {} has {}", group.0, Roles(new)));
+            self.trace.note_nodes(
+                self.now,
+                Topic::Cluster,
+                &[],
+                format_args!("group {} has {}", group.0, Roles(new)),
+            );
             let count = |nodes: &[u64], before: &[u64]| {
                 nodes.iter().filter(|node| !before.contains(node)).count() as u64
             };
@@ -244,7 +249,12 @@ impl World {
     /// Deletes all data on a node's disks.
     pub(super) fn lose_data(&mut self, node: usize) {
         self.crash_node(node, Crash::PowerLoss);
-        self.trace.record_explanation(self.now, format_args!("n{} gets an empty disk", node + 1));
+        self.trace.note_nodes(
+            self.now,
+            Topic::Damage("wipe"),
+            &[node],
+            format_args!("gets an empty disk"),
+        );
         self.nodes[node].wipe(&self.first_map);
         for group in self.groups.values_mut() {
             group.watch.on_wiped(self.nodes[node].id);

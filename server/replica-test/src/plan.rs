@@ -120,15 +120,15 @@ impl Action {
         (self as usize) < Self::TimeOut as usize
     }
 
-    /// Its effect on a node, in words. The other actions are described where they take effect.
-    pub(super) fn describe_effect(self) -> Option<&'static str> {
+    /// Its kind of fault, if it is one, and its effect on a node in words. The other actions are described where they take effect.
+    pub(super) fn describe_effect(self) -> Option<(Option<&'static str>, &'static str)> {
         Some(match self {
-            Action::DelayIncoming => "gets its messages late",
-            Action::DelayOutgoing => "sends its messages late",
-            Action::TimeOut => "reaches its election timeout",
-            Action::Requests => "gets a burst of requests",
-            Action::Transfer => "is named in a request to hand over leadership",
-            Action::Snapshot => "is asked to take a snapshot",
+            Action::DelayIncoming => (Some("delay"), "gets its messages late"),
+            Action::DelayOutgoing => (Some("delay"), "sends its messages late"),
+            Action::TimeOut => (None, "reaches its election timeout"),
+            Action::Requests => (None, "gets a burst of requests"),
+            Action::Transfer => (Some("transfer"), "is named in a request to hand over leadership"),
+            Action::Snapshot => (Some("snapshot"), "is asked to take a snapshot"),
             _ => return None,
         })
     }

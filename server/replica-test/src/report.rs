@@ -8,7 +8,8 @@ use workloads::checker::Verdict;
 use workloads::history::Event;
 
 use super::coverage::Coverage;
-use super::invariants::InvariantViolation;
+use super::invariants::{InvariantViolation, Subject};
+use super::story::Story;
 
 /// A violation. The first one ends the run.
 #[derive(Debug, Clone, PartialEq)]
@@ -43,8 +44,10 @@ pub enum Violation {
     },
     /// The cluster did not serve every client in time after everything was healed.
     Liveness {
-        /// Description of the clients or tasks that are not served.
+        /// What had not happened by then, in the same words for every run.
         summary: String,
+        /// The clients or tasks that still wait.
+        waiting: String,
     },
 }
 
@@ -61,18 +64,28 @@ impl Violation {
             Violation::Crash { node, message, .. } | Violation::Recovery { node, message } => {
                 strip_numbers(&format!("{}: node {node}: {message}", self.check()))
             }
-            Violation::Liveness { summary } => strip_numbers(&format!(
-                "liveness: {}",
-                summary.split(':').next().unwrap_or_default()
-            )),
+            Violation::Liveness { summary, .. } => strip_numbers(&format!("liveness: {summary}")),
             other => other.check().to_owned(),
         }
     }
 
     /// The violation and the events that led to it, for the terminal.
-    pub(super) fn describe(&self, story: &[String]) -> String {
-        let events: String = story.iter().map(|event| format!("  {event}\n")).collect();
+    pub(super) fn describe(&self, story: &Story) -> String {
+        let events: String = story.lines.iter().map(|event| format!("  {event}\n")).collect();
         format!("  {self}\n{events}")
+    }
+
+    /// The node, the term and the log index that it is about.
+    pub(super) fn subject(&self) -> Subject {
+        match self {
+            Violation::Invariant(violation) => violation.subject,
+            Violation::Crash { node, .. } | Violation::Recovery { node, .. } => {
+                Subject::default().on(*node)
+            }
+            Violation::NotLinearizable { .. }
+            | Violation::Undecided { .. }
+            | Violation::Liveness { .. } => Subject::default(),
+        }
     }
 
     /// The check that found it, such as `linearizable` or `election-safety`.
@@ -99,7 +112,7 @@ impl fmt::Display for Violation {
             }
             Violation::Recovery { node, message } => write!(f, "recovery: node {node}: {message}"),
             Violation::Undecided { summary } => write!(f, "undecided: {summary}"),
-            Violation::Liveness { summary } => write!(f, "liveness: {summary}"),
+            Violation::Liveness { summary, waiting } => write!(f, "liveness: {summary}: {waiting}"),
         }
     }
 }
@@ -128,8 +141,8 @@ pub struct SimulationReport {
     pub trace_hash: u64,
     /// The text of the trace, if it was requested.
     pub trace: Option<String>,
-    /// The events that led to the violation, if the text of the trace was requested.
-    pub story: Vec<String>,
+    /// How the violation came about. Empty unless the text of the trace was requested.
+    pub story: Story,
     /// Coverage of the run.
     pub coverage: Coverage,
     /// Virtual time that passed.
@@ -150,17 +163,19 @@ mod tests {
 
     #[test]
     fn an_outage_does_not_hide_a_task_that_does_not_end() {
-        let kind =
-            |text| Violation::Liveness { summary: format!("5 ms after the heal {text}") }.kind();
-        let outage = kind("these processes were not served: p0 p1");
-        assert_eq!(kind("these processes were not served: p4"), outage);
-        assert_ne!(kind("this is not over: node 3 is not replaced"), outage);
+        let kind = |text: &str, waiting: &str| {
+            let summary = format!("5 ms after the heal {text}");
+            Violation::Liveness { summary, waiting: waiting.to_owned() }.kind()
+        };
+        let outage = kind("these processes were not served", "p0 p1");
+        assert_eq!(kind("these processes were not served", "p4"), outage);
+        assert_ne!(kind("this is not over", "node 3 is not replaced"), outage);
     }
 
     #[test]
     fn valid_needs_answered_operations_and_invalid_needs_a_defect() {
         let undecided = Violation::Undecided { summary: String::new() };
-        let defect = Violation::Liveness { summary: String::new() };
+        let defect = Violation::Liveness { summary: String::new(), waiting: String::new() };
         assert_eq!(verdict(None, 1), Verdict::Valid);
         assert_eq!(verdict(None, 0), Verdict::Unknown);
         assert_eq!(verdict(Some(&undecided), 1), Verdict::Unknown);

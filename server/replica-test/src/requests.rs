@@ -172,6 +172,11 @@ impl World {
                 let operations = Arc::clone(&self.nodes[at.node].operations);
                 let response =
                     operations.translate_query_reply(&request, at.group, term, reply, revision);
+                if let Some(process) = self.clients.get(client).map(|it| it.process) {
+                    let event =
+                        format_args!("answers p{process} from its state at revision {revision}");
+                    self.trace.note(self.now, Topic::Answer(process), at, event);
+                }
                 self.answer(at.node, client, attempt, response);
             }
             (Ok(reply), Ticket::Coordinator { task, turn, .. }) => {
@@ -217,7 +222,15 @@ impl World {
         let Some(hosted) = self.nodes[at.node].hosted.get(&at.group) else { return };
         let Some(running) = &hosted.running else { return };
         let moved = running.machine.machine().sharding().ownership.is_some();
+        let client = match running.requests.get(&request) {
+            Some(Ticket::Client(ticket)) => self.clients.get(ticket.client),
+            _ => None,
+        };
         if outcome.kind() != OutcomeKind::Done || moved {
+            if let Some(process) = client.map(|it| it.process) {
+                let event = format_args!("answers p{process} with {:?}", outcome.kind());
+                self.trace.note(self.now, Topic::Answer(process), at, event);
+            }
             // After a migration a group's revisions are not log indices.
             return;
         }
@@ -230,13 +243,9 @@ impl World {
         let configuration = running.replica.configuration();
         let watch = &self.groups[&at.group].watch;
         let index = LogIndex(outcome.revision);
-        let client = match running.requests.get(&request) {
-            Some(Ticket::Client(ticket)) => self.clients.get(ticket.client),
-            _ => None,
-        };
         let to = client.map(|it| format!(" to p{}", it.process)).unwrap_or_default();
-        let event = format_args!("{at:#} acknowledges entry {index}{to}");
-        self.trace.note(self.now, Topic::Entries(at.group, index.0..=index.0), event);
+        let topic = Topic::Acknowledged { index: index.0, process: client.map(|it| it.process) };
+        self.trace.note(self.now, topic, at, format_args!("acknowledges entry {index}{to}"));
         let result = watch.on_acknowledged(index, &running.log, configuration, durable);
         self.must_hold(result);
     }
@@ -254,6 +263,8 @@ impl World {
         if let Some(process) = self.clients.get(client).map(|it| it.process) {
             self.trace
                 .record_event(self.now, format_args!("n{} fails p{process}: {reason}", node + 1));
+            let event = format_args!("fails p{process}: {reason}");
+            self.trace.note_nodes(self.now, Topic::Answer(process), &[node], event);
         }
     }
 

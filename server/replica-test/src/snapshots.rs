@@ -21,6 +21,7 @@ use super::node::ReplicaId;
 use super::options::FaultIntensity;
 use super::report::Violation;
 use super::setup;
+use super::story::Topic;
 use super::world::World;
 
 /// Time after which a sender without an answer gives up (microseconds).
@@ -79,8 +80,7 @@ impl World {
         });
         let Some(newest) = taken else {
             self.coverage.count(Counter::SnapshotsFailed);
-            self.trace
-                .record_explanation(self.now, format_args!("{at:#} fails to take a snapshot"));
+            self.trace.note(self.now, Topic::Cluster, at, format_args!("fails to take a snapshot"));
             return self.step(at, Input::SnapshotFailed);
         };
         // Taking it writes the state to disk too.
@@ -208,9 +208,11 @@ impl World {
         self.coverage.count(Counter::Installs);
         let index = position.index;
         self.trace.record_event(self.now, format_args!("{at} installs {index}"));
-        self.trace.record_explanation(
+        self.trace.note(
             self.now,
-            format_args!("{at:#} installs a snapshot at entry {index}"),
+            Topic::Cluster,
+            at,
+            format_args!("installs a snapshot at entry {index}"),
         );
         self.see_state(at, &[]);
         self.step(at, Input::Installed { position, leases });

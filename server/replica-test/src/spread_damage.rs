@@ -23,6 +23,7 @@ use super::disk::Crash;
 use super::event::Event;
 use super::nemesis::FaultId;
 use super::node::{HostedReplica, ReplicaId};
+use super::story::Topic;
 use super::world::World;
 
 /// Maximum number of draws of records to damage. The fault is skipped if no draw leaves a copy of each entry.
@@ -179,7 +180,7 @@ impl World {
 
     fn tell_of_damage(&mut self, at: ReplicaId, what: &str) {
         self.trace.record_event(self.now, format_args!("{at} {what}, with others"));
-        self.trace.record_explanation(self.now, format_args!("{at:#} {what}"));
+        self.trace.note(self.now, Topic::Damage("corrupt-file"), at, format_args!("{what}"));
         self.remember_log(at);
     }
 

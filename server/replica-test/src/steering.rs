@@ -150,9 +150,12 @@ impl World {
         let length = length.unwrap_or_default();
         for at in nodes.into_iter().map(|node| ReplicaId { node, group }) {
             self.trace.record_event(self.now, format_args!("nemesis {action:?} {at}{length}"));
-            if let Some(effect) = action.describe_effect() {
-                let topic = Topic::Fault(if action.has_duration() { duration } else { 0 });
-                self.trace.note(self.now, topic, format_args!("{at:#} {effect}{length}"));
+            if let Some((kind, effect)) = action.describe_effect() {
+                let topic = Topic::Fault {
+                    kind,
+                    duration: if action.has_duration() { duration } else { 0 },
+                };
+                self.trace.note(self.now, topic, at, format_args!("{effect}{length}"));
             }
             self.act_on(at, action, duration);
         }

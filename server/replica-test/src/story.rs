@@ -2,224 +2,281 @@
 //!
 //! The selection only explains a violation. It has no influence on the verdict.
 
+mod answers;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
+use report::words;
 use server::types::GroupId;
 use workloads::checker::Counterexample;
-use workloads::history::{Event, EventKind, Operation, Outcome, Process, Value, operations};
+use workloads::history::Event;
 
+pub(super) use self::answers::DisplayEvent;
+use self::answers::WrongHistory;
+use super::invariants::Subject;
 use super::report::Violation;
 
 /// Numbers of lines that are kept from the beginning and from the end of a long story.
 const FIRST_LINES: usize = 16;
 const LAST_LINES: usize = 20;
+/// Number of lines that are kept before and after a wrong answer.
+const NEIGHBOURS: usize = 4;
 /// Number of votes and log operations that are shown of a node that has crashed.
 const LAST_STEPS: usize = 6;
-/// The words before a log index in a violation. The id of a lease or a session is a log index too.
-const INDEX_WORDS: &[&str] = &["entry", "index", "applied", "revision", "lease", "session"];
+/// Maximum number of characters that a title quotes from the message of a crash.
+const QUOTE_MAX: usize = 90;
 
-/// An event in words.
+/// How a violation came about.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Story {
+    /// What went wrong, such as `Impossible result of a read on n2`.
+    pub title: String,
+    /// The virtual time by which it had happened, in microseconds.
+    pub moment: u64,
+    /// The faults that had begun by the `moment`, by the names of their counterparts in `--faults`. Faults of
+    /// single messages are not among them.
+    pub faults: BTreeSet<&'static str>,
+    /// The events, one line each.
+    pub lines: Vec<String>,
+}
+
+impl Story {
+    /// A sentence with the moment.
+    pub fn circumstances(&self) -> String {
+        format!("The failure showed at {}.", seconds(self.moment).trim_start())
+    }
+}
+
+/// Something that nodes did or suffered.
 #[derive(Debug, Clone)]
 pub(super) struct Note {
     /// Virtual microseconds.
     pub(super) time: u64,
     pub(super) topic: Topic,
-    pub(super) text: String,
+    /// The nodes, from 0. Empty for an event of the whole cluster.
+    pub(super) nodes: BTreeSet<usize>,
+    /// The group of their replicas; the first group for an event of a whole node.
+    pub(super) group: GroupId,
+    /// What they did, such as `leads in term 2`.
+    pub(super) event: String,
 }
 
 /// The subject of a [`Note`], which decides the stories in which it appears.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Topic {
-    /// A crash, a start, a change of members, or the like.
+    /// A start, a change of members, or the like.
     Cluster,
-    /// A fault that lasts this many microseconds.
-    Fault(u64),
+    /// A fault of this kind that ends a node's process or damages its disk.
+    Damage(&'static str),
+    /// A fault that lasts this many microseconds. A mere stimulus, such as a burst of requests, has no `kind`.
+    Fault { kind: Option<&'static str>, duration: u64 },
     /// The election of the leader of a term.
-    Leader(GroupId, u64),
+    Leader(u64),
     /// A vote in a term.
-    Vote(GroupId, u64),
+    Vote(u64),
     /// An operation on the log entries with these indexes.
-    Entries(GroupId, RangeInclusive<u64>),
+    Entries(RangeInclusive<u64>),
+    /// The acknowledgement of a log entry, perhaps to the `process` of a client.
+    Acknowledged { index: u64, process: Option<u64> },
+    /// Any other answer to an attempt of this process: an error, a refusal, or the result of a read.
+    Answer(u64),
 }
 
-/// The events that led to `violation`, one line each.
+impl Note {
+    fn is_change(&self) -> bool {
+        matches!(self.topic, Topic::Cluster | Topic::Damage(_))
+    }
+
+    fn fault(&self) -> Option<&'static str> {
+        match self.topic {
+            Topic::Damage(kind) => Some(kind),
+            Topic::Fault { kind, .. } => kind,
+            _ => None,
+        }
+    }
+
+    fn line(&self, weight: Weight) -> Line {
+        let nodes =
+            Vec::from_iter(self.nodes.iter().map(|node| format!("n{}", node + 1))).join("+");
+        let text = match self.group.0 {
+            _ if nodes.is_empty() => self.event.clone(),
+            0 => format!("{nodes} {}", self.event),
+            group => format!("{nodes} in group {group} {}", self.event),
+        };
+        Line { time: self.time, text, weight }
+    }
+}
+
+struct Line {
+    time: u64,
+    text: String,
+    weight: Weight,
+}
+
+/// Decides whether a long story may leave a line out.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Weight {
+    Background,
+    /// A part of the proof, which is always shown.
+    Evidence,
+    /// It is always shown, and so are its neighbours.
+    WrongAnswer,
+}
+
+/// The story of `violation`, which was found at the virtual time `found`.
 pub(super) fn tell(
     violation: &Violation,
+    found: u64,
     counterexample: Option<&Counterexample>,
     notes: &[Note],
     history: &[Event],
-) -> Vec<String> {
-    let text = violation.to_string();
-    let mut focus = Focus {
-        node: numbers_after(&["node", "nodes"], &text).first().copied(),
-        term: numbers_after(&["term"], &text).into_iter().max(),
-        index: numbers_after(INDEX_WORDS, &text).first().copied(),
-        group: None,
+) -> Story {
+    let wrong = counterexample.and_then(|example| WrongHistory::new(example, history, notes));
+    let (title, moment, focus, mut lines) = match wrong {
+        Some(WrongHistory { title, moment, focus, lines }) => (title, moment, focus, lines),
+        None => {
+            let focus = Focus { subject: violation.subject(), group: None };
+            (title(violation), found, focus, Vec::new())
+        }
     };
-    let mut lines = Vec::new();
-    if let Some(counterexample) = counterexample {
-        lines = operation_lines(counterexample, history, notes, &mut focus);
-    }
-    let end = lines.iter().map(|(time, _)| *time).max().unwrap_or(u64::MAX);
-    let notes = &notes[..notes.partition_point(|note| note.time <= end)];
-    // Every group has the same terms and indexes. The violation is in the one that acted last.
-    focus.group = focus.group.or_else(|| notes.iter().rev().find_map(|note| focus.group_of(note)));
+    let notes = &notes[..notes.partition_point(|note| note.time <= moment)];
+    let has_crashed = matches!(violation, Violation::Crash { .. });
+    let start = lines.iter().map(|line| line.time).min();
+    let background = merged(select(notes, focus, start, has_crashed));
+    let mut background =
+        Vec::from_iter(background.iter().map(|note| note.line(Weight::Background)));
+    background.retain(|it| lines.iter().all(|told| (told.time, &told.text) != (it.time, &it.text)));
+    // A node acts before its client hears of it.
+    lines.splice(..0, background);
+    lines.sort_by_key(|line| line.time);
+    let faults = notes.iter().filter_map(Note::fault).collect();
+    Story { title, moment, faults, lines: shortened(&lines) }
+}
 
-    let first = notes.iter().find(|note| focus.group_of(note).is_some());
+fn title(violation: &Violation) -> String {
+    match violation {
+        Violation::Invariant(violation) => {
+            let on = violation.subject.node.map(|node| format!(" on n{node}"));
+            format!("Violation of {}{}", violation.invariant, on.unwrap_or_default())
+        }
+        Violation::NotLinearizable { .. } => "Impossible result".to_owned(),
+        Violation::Crash { node, message, .. } => {
+            format!("{}: crash of n{node}", words::shorten(message, QUOTE_MAX))
+        }
+        Violation::Recovery { node, .. } => format!("No start of n{node}"),
+        Violation::Undecided { .. } => "Undecided history".to_owned(),
+        Violation::Liveness { .. } => "No recovery".to_owned(),
+    }
+}
+
+/// The notes about `focus`, and those about the cluster from the first of them on, or from `start` if that is earlier.
+fn select(notes: &[Note], mut focus: Focus, start: Option<u64>, has_crashed: bool) -> Vec<&Note> {
+    // Every group has the same terms and indexes. The violation is in the one that acted last.
+    focus.group = focus.group.or_else(|| Some(notes.iter().rfind(|it| focus.is_about(it))?.group));
+    let first = notes.iter().find(|note| focus.is_about(note));
     let of_node = || (0..notes.len()).rev().filter(|it| focus.is_of_node(&notes[*it]));
-    let last_crash = of_node().map(|it| &notes[it]).filter(|it| it.topic == Topic::Cluster).nth(1);
-    let start = lines.iter().map(|(time, _)| *time).chain(first.map(|note| note.time)).min();
+    let last_crash = of_node().map(|it| &notes[it]).filter(|it| it.is_change()).nth(1);
+    let start = start.into_iter().chain(first.map(|note| note.time)).min();
     let start = start.or(last_crash.map(|note| note.time)).unwrap_or(0);
 
     // The leader and the last change of the node say in which state the story begins.
     let before = &notes[..notes.partition_point(|note| note.time < start)];
-    let is_in_focus = |group| focus.group.is_none_or(|it| it == group);
-    let is_leader = |it: &Note| matches!(it.topic, Topic::Leader(group, _) if is_in_focus(group));
+    let is_leader = |it: &Note| matches!(it.topic, Topic::Leader(_)) && focus.is_in_group(it);
     let mut added = Vec::from_iter(before.iter().rposition(is_leader));
-    added.extend(before.iter().rposition(|it| it.topic == Topic::Cluster && focus.is_of_node(it)));
-    if matches!(violation, Violation::Crash { .. }) {
-        added.extend(of_node().take(LAST_STEPS));
+    added.extend(before.iter().rposition(|it| it.is_change() && focus.is_of_node(it)));
+    if has_crashed {
+        let is_step = |it: &usize| !matches!(notes[*it].topic, Topic::Answer(_));
+        added.extend(of_node().filter(is_step).take(LAST_STEPS));
     }
     let is_shown = |(position, note): &(usize, &Note)| {
         added.contains(position)
             || match note.topic {
-                Topic::Cluster | Topic::Leader(..) => note.time >= start,
-                Topic::Fault(duration) => note.time + duration >= start,
-                Topic::Vote(..) | Topic::Entries(..) => focus.group_of(note).is_some(),
+                Topic::Cluster | Topic::Damage(_) | Topic::Leader(_) => note.time >= start,
+                Topic::Fault { duration, .. } => note.time + duration >= start,
+                Topic::Vote(_) | Topic::Entries(_) | Topic::Acknowledged { .. } => {
+                    focus.is_about(note)
+                }
+                Topic::Answer(_) => false,
             }
     };
+    let shown = notes.iter().enumerate().filter(is_shown).map(|(_, note)| note);
     // The first starts of the nodes, at time 0, explain nothing.
-    let shown = notes.iter().enumerate().filter(is_shown).filter(|(_, note)| note.time > 0);
-    lines.extend(shown.map(|(_, note)| (note.time, note.text.clone())));
-    lines.sort_by_key(|(time, _)| *time);
-    // One line stands for all nodes that do the same at the same time.
-    lines.dedup_by(|(time, text), (earlier, kept)| {
-        match (text.split_once(' '), kept.split_once(' ')) {
-            _ if time != earlier || text == kept => time == earlier,
-            (Some((node, event)), Some((nodes, same))) if event == same => {
-                *kept = format!("{nodes}+{node} {event}");
-                true
-            }
-            _ => false,
-        }
-    });
-    let line = |(time, text): (u64, String)| format!("{:>8.4} s  {text}", time as f64 / 1e6);
-    let mut lines = Vec::from_iter(lines.into_iter().map(line));
-    if lines.len() > FIRST_LINES + LAST_LINES + 1 {
-        let middle = FIRST_LINES..lines.len() - LAST_LINES;
-        let gap =
-            format!("  ... {} more events; `explore --plan FILE --trace` prints all", middle.len());
-        lines.splice(middle, [gap]);
-    }
-    lines
+    shown.filter(|note| note.time > 0).collect()
 }
 
-/// The things that a violation is about.
+/// One note stands for all nodes that do the same at the same time.
+fn merged(notes: Vec<&Note>) -> Vec<Note> {
+    let mut notes = Vec::from_iter(notes.into_iter().cloned());
+    notes.dedup_by(|note, kept| {
+        let is_same = (note.time, note.group, &note.event) == (kept.time, kept.group, &kept.event);
+        if is_same {
+            kept.nodes.append(&mut note.nodes);
+        }
+        is_same
+    });
+    notes
+}
+
+/// The text of the lines. A long story keeps its beginning, its end, its evidence and the lines around a wrong answer.
+fn shortened(lines: &[Line]) -> Vec<String> {
+    let is_kept = |position: usize| {
+        let around =
+            position.saturating_sub(NEIGHBOURS)..lines.len().min(position + NEIGHBOURS + 1);
+        position < FIRST_LINES
+            || position + LAST_LINES >= lines.len()
+            || lines[position].weight != Weight::Background
+            || lines[around].iter().any(|line| line.weight == Weight::WrongAnswer)
+    };
+    let marked = Vec::from_iter(lines.iter().enumerate().map(|(at, line)| (is_kept(at), line)));
+    let mut texts = Vec::new();
+    for part in marked.chunk_by(|one, other| one.0 == other.0) {
+        if let [(false, _), _, ..] = part {
+            let count = part.len();
+            texts.push(format!(
+                "  ... {count} more events; `explore --plan FILE --trace` prints all"
+            ));
+            continue;
+        }
+        texts.extend(part.iter().map(|(_, line)| {
+            let mark = if line.weight == Weight::WrongAnswer { "  <- wrong answer" } else { "" };
+            format!("{}  {}{mark}", seconds(line.time), line.text)
+        }));
+    }
+    texts
+}
+
+fn seconds(time: u64) -> String {
+    format!("{:>8.4} s", time as f64 / 1e6)
+}
+
+/// The things that a story is about.
 #[derive(Default)]
 struct Focus {
-    node: Option<u64>,
+    subject: Subject,
     group: Option<GroupId>,
-    term: Option<u64>,
-    index: Option<u64>,
 }
 
 impl Focus {
-    /// The group of `note`, if the note is about the term or the index.
-    fn group_of(&self, note: &Note) -> Option<GroupId> {
-        let group = match &note.topic {
-            Topic::Leader(group, term) | Topic::Vote(group, term) => {
-                self.term.filter(|it| it == term).and(Some(*group))
+    /// Whether `note` is about the term or the index.
+    fn is_about(&self, note: &Note) -> bool {
+        let Subject { term, index, .. } = self.subject;
+        self.is_in_group(note)
+            && match &note.topic {
+                Topic::Leader(own) | Topic::Vote(own) => term == Some(*own),
+                Topic::Entries(all) => index.is_some_and(|index| all.contains(&index)),
+                Topic::Acknowledged { index: own, .. } => index == Some(*own),
+                Topic::Cluster | Topic::Damage(_) | Topic::Fault { .. } | Topic::Answer(_) => false,
             }
-            Topic::Entries(group, all) => {
-                self.index.filter(|it| all.contains(it)).and(Some(*group))
-            }
-            Topic::Cluster | Topic::Fault(_) => None,
-        };
-        group.filter(|group| self.group.is_none_or(|it| it == *group))
+    }
+
+    fn is_in_group(&self, note: &Note) -> bool {
+        self.group.is_none_or(|group| group == note.group)
     }
 
     fn is_of_node(&self, note: &Note) -> bool {
-        self.node.is_some_and(|node| note.text.starts_with(&format!("n{node} ")))
-    }
-}
-
-/// The numbers in `text` that follow one of `words`, such as 7 in `term 7`.
-fn numbers_after(words: &[&str], text: &str) -> Vec<u64> {
-    let all = Vec::from_iter(text.split([' ', ',', ':', ';']));
-    all.windows(2)
-        .filter(|pair| words.contains(&pair[0]))
-        .flat_map(|pair| pair[1].parse())
-        .collect()
-}
-
-/// The invocations and completions of the counterexample, and of the writes that explain it: those
-/// whose values it saw, and the last one that was acknowledged before its last operation began.
-/// Turns `focus` to the log entry of that last write.
-fn operation_lines(
-    counterexample: &Counterexample,
-    history: &[Event],
-    notes: &[Note],
-    focus: &mut Focus,
-) -> Vec<(u64, String)> {
-    let mut all = operations(history).unwrap_or_default();
-    all.retain(|it| it.key == counterexample.key);
-    let label = |it: &Operation| {
-        counterexample.operations.iter().find(|own| own.invoke_index == it.invoke_index)
-    };
-    let part = |value: &Value, position: usize| {
-        value.as_list().and_then(|pair| pair.get(position)).unwrap_or(value).clone()
-    };
-    let seen =
-        |it: &Operation| if it.f == "read" { it.result.clone() } else { part(&it.invoked, 0) };
-    let seen = Vec::from_iter(all.iter().filter(|it| label(it).is_some()).map(seen));
-    let began = counterexample.operations.iter().map(|it| it.invoke_index).max();
-    let acknowledged = all
-        .iter()
-        .filter(|it| it.f != "read" && it.outcome == Outcome::Ok && it.complete_index < began)
-        .max_by_key(|it| it.complete_index);
-    let entry = acknowledged.and_then(|write| {
-        let (end, client) = (write.complete_time? / 1_000, format!(" to p{}", write.process));
-        let since = notes.iter().rev().take_while(|it| it.time >= write.invoke_time / 1_000);
-        since.filter(|it| it.time <= end).find(|it| it.text.ends_with(&client))
-    });
-    *focus = match entry.map(|note| &note.topic) {
-        Some(Topic::Entries(group, indexes)) => {
-            Focus { group: Some(*group), index: Some(*indexes.start()), ..Focus::default() }
-        }
-        _ => Focus::default(),
-    };
-    let is_shown = |it: &&Operation| {
-        label(it).is_some()
-            || Some(it.invoke_index) == acknowledged.map(|write| write.invoke_index)
-            || it.f != "read" && seen.contains(&part(&it.invoked, 1))
-    };
-    let events = all.iter().filter(is_shown).flat_map(|it| {
-        let label = label(it).map(|own| format!(" [{}]", own.label)).unwrap_or_default();
-        let events = [Some(it.invoke_index), it.complete_index].into_iter().flatten();
-        events.map(move |index| {
-            let event = &history[index as usize];
-            (event.time / 1_000, format!("{}{label}", DisplayEvent(event)))
-        })
-    });
-    events.collect()
-}
-
-/// Formats an event of the history, such as `p3 Info write 17, key 0, at n2: no answer in time`.
-pub(super) struct DisplayEvent<'a>(pub(super) &'a Event);
-
-impl std::fmt::Display for DisplayEvent<'_> {
-    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Event { process, kind, f, key, value, node, error, .. } = self.0;
-        let (key, node) =
-            (key.as_ref().unwrap_or(&Value::Null), node.as_deref().unwrap_or_default());
-        if let Process::Client(process) = process {
-            write!(out, "p{process} ")?;
-        }
-        write!(out, "{kind:?} {f}")?;
-        if *value != Value::Null || *kind == EventKind::Ok {
-            write!(out, " {value}")?;
-        }
-        write!(out, ", key {key}, at {node}")?;
-        error.iter().try_for_each(|error| write!(out, ": {error}"))
+        self.subject.node.is_some_and(|node| note.nodes.contains(&(node as usize - 1)))
     }
 }

@@ -1,8 +1,11 @@
 //! The trace of a run: one line for each event, and a hash over all lines.
 
-use std::fmt::Write as _;
+use std::fmt::{Arguments, Write as _};
 use std::hash::Hasher;
 
+use server::types::GroupId;
+
+use super::node::ReplicaId;
 use super::options::TraceMode;
 use super::story::{Note, Topic};
 
@@ -57,20 +60,38 @@ impl Trace {
         Trace { hasher: StableHasher::default(), line: String::new(), text, notes: Vec::new() }
     }
 
-    /// Records an event in words, for the explanation of a violation. It is no part of the trace.
-    pub(super) fn note(&mut self, time: u64, topic: Topic, event: std::fmt::Arguments<'_>) {
+    /// Records what a replica did, for the story of a violation. A note is no part of the trace.
+    pub(super) fn note(&mut self, time: u64, topic: Topic, at: ReplicaId, event: Arguments<'_>) {
+        self.add_note(time, topic, &[at.node], at.group, event);
+    }
+
+    /// Like [`Trace::note`], for whole nodes. Without `nodes`, the event is one of the cluster.
+    pub(super) fn note_nodes(
+        &mut self,
+        time: u64,
+        topic: Topic,
+        nodes: &[usize],
+        event: Arguments<'_>,
+    ) {
+        self.add_note(time, topic, nodes, GroupId(0), event);
+    }
+
+    fn add_note(
+        &mut self,
+        time: u64,
+        topic: Topic,
+        nodes: &[usize],
+        group: GroupId,
+        event: Arguments<'_>,
+    ) {
         if self.text.is_some() {
-            self.notes.push(Note { time, topic, text: event.to_string() });
+            let nodes = nodes.iter().copied().collect();
+            self.notes.push(Note { time, topic, nodes, group, event: event.to_string() });
         }
     }
 
-    /// Records a note about the cluster.
-    pub(super) fn record_explanation(&mut self, time: u64, event: std::fmt::Arguments<'_>) {
-        self.note(time, Topic::Cluster, event);
-    }
-
     /// Records an event at `time` (virtual microseconds).
-    pub(super) fn record_event(&mut self, time: u64, what: std::fmt::Arguments<'_>) {
+    pub(super) fn record_event(&mut self, time: u64, what: Arguments<'_>) {
         self.line.clear();
         writeln!(self.line, "{time:>9} {what}").expect("a string takes every write");
         for word in self.line.as_bytes().chunks(8) {

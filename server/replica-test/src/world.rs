@@ -453,24 +453,24 @@ impl World {
                 .map(|client| format!("p{}", client.process))
                 .collect();
             let bound = self.options.liveness_bound.as_millis();
-            let summary = if waiting.is_empty() {
-                format!(
-                    "{bound} ms after the heal this is not over: {}",
-                    self.describe_pending_tasks().join("; ")
-                )
-            } else {
-                format!(
-                    "{bound} ms after the heal these processes were not served: {}",
-                    waiting.join(" ")
-                )
+            let (lack, waiting) = match waiting.is_empty() {
+                true => ("this is not over", self.describe_pending_tasks().join("; ")),
+                false => ("these processes were not served", waiting.join(" ")),
             };
-            violation = Some(Violation::Liveness { summary });
+            let summary = format!("{bound} ms after the heal {lack}");
+            violation = Some(Violation::Liveness { summary, waiting });
         }
         self.coverage.count(Counter::Runs);
         self.coverage.add(Counter::PlainSetups, u64::from(self.setup.is_plain()));
         let story = violation.as_ref().filter(|_| self.options.trace == TraceMode::Text);
         let story = story.map(|violation| {
-            story::tell(violation, counterexample.as_ref(), &self.trace.notes, &self.history)
+            story::tell(
+                violation,
+                self.now,
+                counterexample.as_ref(),
+                &self.trace.notes,
+                &self.history,
+            )
         });
         SimulationReport {
             story: story.unwrap_or_default(),

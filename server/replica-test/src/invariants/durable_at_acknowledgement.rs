@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use server::membership::Configuration;
 use server::types::{LogIndex, NodeId};
 
-use super::violation::{InvariantViolation, ensure};
+use super::violation::{InvariantViolation, Subject, ensure};
 use crate::log_digest::LogDigest;
 
 /// Checks an acknowledged entry. `acknowledging` is the log of the replica that acknowledges it, in
@@ -39,7 +39,8 @@ pub(super) fn check_acknowledged<'a>(
         .map(|(node, _)| node)
         .collect::<BTreeSet<_>>()
         .len();
-    ensure(holders * 2 > voters.len(), "durable-at-acknowledgement", || {
+    let subject = Subject::default().at(index.0);
+    ensure(holders * 2 > voters.len(), "durable-at-acknowledgement", subject, || {
         format!(
             "entry {index} was acknowledged while durable on {holders} of {} voters",
             voters.len()

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use server::types::{NodeId, Term};
 
-use super::violation::{InvariantViolation, ensure};
+use super::violation::{InvariantViolation, Subject, ensure};
 
 /// The leader of each term.
 #[derive(Debug, Default)]
@@ -20,7 +20,8 @@ impl ElectionSafety {
         term: Term,
     ) -> Result<(), InvariantViolation> {
         let leader = *self.leaders.entry(term).or_insert(node);
-        ensure(leader == node, "election-safety", || {
+        let subject = Subject::default().on(node.0).in_term(term.0);
+        ensure(leader == node, "election-safety", subject, || {
             format!("nodes {leader} and {node} both lead term {term}")
         })
     }

@@ -8,7 +8,7 @@ use std::hash::{Hash, Hasher};
 use server::state_machine::MemoryStateStore;
 use server::types::{LogIndex, NodeId};
 
-use super::violation::{InvariantViolation, ensure};
+use super::violation::{InvariantViolation, Subject, ensure};
 use crate::trace::StableHasher;
 
 /// The first state seen at each index. Only the ends of batches are checked, which differ between
@@ -41,7 +41,8 @@ impl EqualStates {
         if self.kept.len() > KEPT {
             self.kept.pop_first();
         }
-        ensure(first == mine, "equal-states", || {
+        let subject = Subject::default().on(node.0).at(index.0);
+        ensure(first == mine, "equal-states", subject, || {
             let start = format!("node {node} has another state as of entry {index} than");
             match self.kept.get(&index) {
                 Some((other, theirs)) => {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use server::types::{NodeId, Term};
 
-use super::violation::{InvariantViolation, ensure};
+use super::violation::{InvariantViolation, Subject, ensure};
 use crate::log_digest::{EntryDigest, LogDigest};
 
 /// The last committed index of each term, with the digest there.
@@ -41,7 +41,8 @@ impl LeaderCompleteness {
             return Ok(());
         };
         let has = log.covers(*index) || log.get(*index) == Some(*digest);
-        ensure(has, "leader-completeness", || {
+        let subject = Subject::default().on(node.0).in_term(term.0).at(*index);
+        ensure(has, "leader-completeness", subject, || {
             format!(
                 "node {node} leads term {term} without entry {index}, which was committed before"
             )

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use super::violation::{InvariantViolation, ensure};
+use super::violation::{InvariantViolation, Subject, ensure};
 
 /// The lease expiry times guaranteed to holders, and the actual ends of leases (virtual microseconds).
 #[derive(Debug, Default)]
@@ -36,7 +36,8 @@ impl LeaseKept {
 
     fn check(&self, lease: u64, ended: u64) -> Result<(), InvariantViolation> {
         let until = self.until.get(&lease).copied().unwrap_or(0);
-        ensure(ended >= until, "lease-kept", || {
+        let subject = Subject::default().at(lease);
+        ensure(ended >= until, "lease-kept", subject, || {
             let early = (until - ended) / 1_000;
             format!("lease {lease} ended {early} ms before its holder expected")
         })

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use server::types::NodeId;
 
-use super::violation::{InvariantViolation, ensure};
+use super::violation::{InvariantViolation, Subject, ensure};
 use crate::log_digest::LogDigest;
 
 /// The first prefix seen for each (index, term), with its node and the term of the entry before.
@@ -27,7 +27,8 @@ impl LogMatching {
             let before = log.get(index.saturating_sub(1)).map(|before| before.term);
             let (prefix, other, theirs) =
                 *self.prefixes.entry((index, entry.term)).or_insert((entry.prefix, node, before));
-            ensure(prefix == entry.prefix, "log-matching", || {
+            let subject = Subject::default().on(node.0).in_term(entry.term).at(index);
+            ensure(prefix == entry.prefix, "log-matching", subject, || {
                 let term = entry.term;
                 let [mine, theirs] = [before, theirs]
                     .map(|term| term.map_or("none".to_owned(), |term| term.to_string()));

@@ -38,5 +38,6 @@ mod watched_whole;
 pub(super) use lease_kept::LeaseKept;
 pub(super) use session_kept::SessionKept;
 pub use violation::InvariantViolation;
+pub(super) use violation::Subject;
 pub(super) use watch::{NodeView, Watch};
 pub(super) use watched_whole::WatchedWhole;

@@ -3,7 +3,7 @@
 
 use server::types::{LogIndex, NodeId, Term};
 
-use super::violation::{InvariantViolation, ensure};
+use super::violation::{InvariantViolation, Subject, ensure};
 
 /// The last observed values of one node.
 #[derive(Debug, Clone, Default)]
@@ -28,7 +28,8 @@ impl Monotonic {
         self.term = term;
         self.committed = LogIndex(0);
         let sent = self.term_sent;
-        ensure(term >= sent, "monotonic-term", || {
+        let subject = Subject::default().on(node.0).in_term(sent.0);
+        ensure(term >= sent, "monotonic-term", subject, || {
             format!("node {node} restarts in term {term}, after it sent messages in term {sent}")
         })
     }
@@ -40,13 +41,16 @@ impl Monotonic {
         committed: LogIndex,
         applied: LogIndex,
     ) -> Result<(), InvariantViolation> {
-        ensure(term >= self.term, "monotonic-term", || {
+        let subject = Subject::default().on(node.0).in_term(self.term.0);
+        ensure(term >= self.term, "monotonic-term", subject, || {
             format!("node {node} went from term {} to {term}", self.term)
         })?;
-        ensure(committed >= self.committed, "monotonic-commit", || {
+        let subject = Subject::default().on(node.0).at(self.committed.0);
+        ensure(committed >= self.committed, "monotonic-commit", subject, || {
             format!("node {node} went from commit index {} to {committed}", self.committed)
         })?;
-        ensure(applied <= committed, "applied-is-committed", || {
+        let subject = Subject::default().on(node.0).at(applied.0);
+        ensure(applied <= committed, "applied-is-committed", subject, || {
             format!("node {node} applied {applied}, but only {committed} is committed")
         })?;
         self.term = term;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use server::types::{NodeId, Term};
 
-use super::violation::{InvariantViolation, ensure};
+use super::violation::{InvariantViolation, Subject, ensure};
 
 /// Every vote that left a node.
 #[derive(Debug, Default)]
@@ -22,7 +22,8 @@ impl OneVoteATerm {
         candidate: NodeId,
     ) -> Result<(), InvariantViolation> {
         let first = *self.votes.entry((voter, term)).or_insert(candidate);
-        ensure(first == candidate, "one-vote-a-term", || {
+        let subject = Subject::default().on(voter.0).in_term(term.0);
+        ensure(first == candidate, "one-vote-a-term", subject, || {
             format!("node {voter} voted for {first} and for {candidate} in term {term}")
         })
     }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use super::violation::{InvariantViolation, ensure};
+use super::violation::{InvariantViolation, Subject, ensure};
 
 /// Sessions with an acknowledged keep-alive. A run is shorter than the time for which a keep-alive
 /// counts.
@@ -18,7 +18,8 @@ impl SessionKept {
 
     /// A client learns that its session is not open.
     pub(crate) fn on_refused(&self, session: u64) -> Result<(), InvariantViolation> {
-        ensure(!self.0.contains(&session), "session-kept", || {
+        let subject = Subject::default().at(session);
+        ensure(!self.0.contains(&session), "session-kept", subject, || {
             format!("session {session} ended, although its client sent a keep-alive")
         })
     }

@@ -6,7 +6,7 @@ use server::replica::CommittedEntry;
 use server::types::NodeId;
 
 use super::equal_states::difference;
-use super::violation::{InvariantViolation, ensure};
+use super::violation::{InvariantViolation, Subject, ensure};
 
 /// The command that was first applied at each index, with its node.
 #[derive(Debug, Default)]
@@ -26,15 +26,21 @@ impl StateMachineSafety {
             self.applied.push((node, entry.clone()));
         }
         let first = self.applied.get(position);
-        ensure(first.is_some_and(|(_, first)| first == entry), "state-machine-safety", || {
-            let start =
-                format!("node {node} applies another command at index {} than", entry.index);
-            let Some((other, theirs)) = first else { return format!("{start} others") };
-            let [mine, theirs] = [entry, theirs].map(|entry| {
-                let command = LogCommand::decode_entry(entry.data.clone()).ok();
-                (command, entry.configuration.clone(), entry.term)
-            });
-            format!("{start} node {other}: {}", difference(&mine, &theirs))
-        })
+        let subject = Subject::default().on(node.0).at(entry.index.0);
+        ensure(
+            first.is_some_and(|(_, first)| first == entry),
+            "state-machine-safety",
+            subject,
+            || {
+                let start =
+                    format!("node {node} applies another command at index {} than", entry.index);
+                let Some((other, theirs)) = first else { return format!("{start} others") };
+                let [mine, theirs] = [entry, theirs].map(|entry| {
+                    let command = LogCommand::decode_entry(entry.data.clone()).ok();
+                    (command, entry.configuration.clone(), entry.term)
+                });
+                format!("{start} node {other}: {}", difference(&mine, &theirs))
+            },
+        )
     }
 }

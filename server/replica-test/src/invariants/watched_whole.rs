@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use server::state_machine::ChangeEvent;
 
-use super::violation::{InvariantViolation, ensure};
+use super::violation::{InvariantViolation, Subject, ensure};
 
 /// The changes that one watch has reported since it began.
 #[derive(Debug, Default)]
@@ -24,13 +24,15 @@ impl WatchedWhole {
         event: &ChangeEvent,
     ) -> Result<(), InvariantViolation> {
         let ChangeEvent { revision, key, now, previous } = event;
-        ensure(*revision >= self.last, "watched-whole", || {
+        let subject = Subject::default().on(node).at(*revision);
+        ensure(*revision >= self.last, "watched-whole", subject, || {
             format!("a watch on node {node} reports revision {revision} after {}", self.last)
         })?;
         self.last = *revision;
         let before = previous.as_ref().map_or(0, |held| held.revision);
         let known = self.keys.insert(key.clone(), now.as_ref().map_or(0, |held| held.revision));
-        ensure(known.is_none_or(|known| known == before), "watched-whole", || {
+        let subject = Subject::default().on(node).at(before);
+        ensure(known.is_none_or(|known| known == before), "watched-whole", subject, || {
             let key = String::from_utf8_lossy(key);
             format!(
                 "a watch on node {node} skips the change of key {key} at revision {before}: it reports {revision} after {}",

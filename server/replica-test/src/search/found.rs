@@ -11,6 +11,7 @@ use super::super::plan::{Plan, PlanFinding};
 use super::super::report::Violation;
 use super::super::seeds::in_parallel;
 use super::super::setup::PARAMETERS;
+use super::super::story::Story;
 use super::super::world::run_plan;
 use super::Attempt;
 
@@ -135,8 +136,8 @@ impl Found {
         Ok(path)
     }
 
-    /// The events that led to the violation, from a repetition of the run.
-    pub fn story(&self) -> Vec<String> {
+    /// How the violation came about, from a repetition of the run.
+    pub fn story(&self) -> Story {
         run_plan(&self.plan, TraceMode::Text).report.story
     }
 
@@ -148,6 +149,13 @@ impl Found {
     /// A made-up violation. The plans of all examples have one seed, and differ in their length.
     pub fn example(faults_ms: u16) -> Found {
         let plan = Plan { faults_ms, setup: systems::setup::SetupSpec::plain(), ..Plan::random(7) };
-        Found::new(plan, Violation::Liveness { summary: "no client was served".to_owned() }, 1)
+        Found::new(
+            plan,
+            Violation::Liveness {
+                summary: "no client was served".to_owned(),
+                waiting: "p0".to_owned(),
+            },
+            1,
+        )
     }
 }
