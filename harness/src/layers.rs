@@ -56,6 +56,7 @@ const INNER: [Inner; 5] = [
             &["start"],
             &["simulation"],
             &["finished"],
+            &["run_info"],
             &["story"],
             &["recorded", "detection"],
             &["phases"],

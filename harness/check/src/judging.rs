@@ -72,7 +72,7 @@ impl Judged {
 }
 
 /// Resources used by a job.
-#[derive(Debug, Clone, Copy, Default, Serialize)]
+#[derive(Debug, Clone, Copy, Default, Serialize, serde::Deserialize)]
 pub(crate) struct Spent {
     /// Wall-clock time of the whole job.
     pub(crate) seconds: f64,

@@ -109,27 +109,36 @@ fn ask(args: &CheckArgs, file: &Path, row: &Row) -> anyhow::Result<Answer> {
         .arg(file)
         .stdin(Stdio::null());
     let ended = record::stop::output(&mut command).context("cannot start this program")?;
-    let report: Value = serde_json::from_slice(&ended.stdout).unwrap_or(Value::Null);
-    let number = |name: &str| report["spent"][name].as_f64().unwrap_or(0.0);
+    let report: PrintedReport = serde_json::from_slice(&ended.stdout).unwrap_or_default();
     let stderr = String::from_utf8_lossy(&ended.stderr);
-    let reason = match report["reason"].as_str() {
-        Some(reason) => reason.to_owned(),
+    let reason = match report.reason {
+        Some(reason) => reason,
         None if ended.status.code().is_none() => format!("ended by {}", ended.status),
         None => {
             stderr.lines().rfind(|line| !line.starts_with("hint: ")).unwrap_or_default().to_owned()
         }
     };
     Ok(Answer {
-        verdict: serde_json::from_value(report["verdict"].clone()).ok(),
+        verdict: report.verdict,
         reason,
-        contradiction: report["contradiction"].is_string(),
-        is_proved: report["proved"] == true,
-        seconds: number("seconds"),
-        read_seconds: number("read_seconds"),
-        cpu_seconds: number("cpu_seconds"),
-        read_cpu_seconds: number("read_cpu_seconds"),
-        peak: report["spent"]["peak_memory_bytes"].as_u64().unwrap_or(0),
+        contradiction: report.contradiction.is_some(),
+        is_proved: report.proved == Some(true),
+        seconds: report.spent.seconds,
+        read_seconds: report.spent.read_seconds,
+        cpu_seconds: report.spent.cpu_seconds,
+        read_cpu_seconds: report.spent.read_cpu_seconds,
+        peak: report.spent.peak_memory_bytes as u64,
     })
+}
+
+/// The parts of the output of `check --json` that a manifest needs.
+#[derive(Default, serde::Deserialize)]
+struct PrintedReport {
+    verdict: Option<Verdict>,
+    reason: Option<String>,
+    contradiction: Option<String>,
+    proved: Option<bool>,
+    spent: crate::judging::Spent,
 }
 
 /// Compares a result with the table.

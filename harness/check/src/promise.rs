@@ -8,6 +8,7 @@ use record::ReadMode;
 use report::combined::{Clients, PARTS, RecordedPart};
 use report::recorded_run;
 use report::results::RunInfo;
+use report::run_options::RunOptions;
 use serde::Deserialize;
 use workloads::checker::{Budget, Check, CheckOptions, CheckerInfo, Verdict};
 use workloads::history::{Event, Operation, operations};
@@ -29,17 +30,20 @@ pub struct Promise {
 impl Promise {
     /// The guarantees against which a recorded run is checked. Old runs without a read mode have the only one that
     /// existed then.
-    pub fn of_run(info: &RunInfo, workload: &Workload) -> anyhow::Result<Promise> {
-        let given = |name| info.options.get(name).filter(|option| !option.is_null());
-        let read_mode = match given("judge_as").or_else(|| given("read_mode")) {
+    fn of_run(
+        options: &RunOptions,
+        property: Option<&str>,
+        workload: &Workload,
+    ) -> anyhow::Result<Promise> {
+        let read_mode = match &options.judged_read_mode {
             None => ReadMode::Linearizable,
-            Some(mode) => ReadMode::deserialize(mode)
-                .with_context(|| format!("run.json: unknown read mode {mode}"))?,
+            Some(mode) => serde_json::from_value(mode.as_str().into())
+                .with_context(|| format!("run.json: unknown read mode {mode:?}"))?,
         };
-        let property = given("property").map(|name| {
+        let property = property.map(|name| {
             checkable_properties(workload)
-                .find(|offered| name == offered)
-                .with_context(|| format!("run.json: unknown property {name}"))
+                .find(|offered| name == *offered)
+                .with_context(|| format!("run.json: unknown property {name:?}"))
         });
         Ok(Promise { read_mode, property: property.transpose()? })
     }
@@ -92,13 +96,12 @@ impl Part {
 
 /// The workloads of a recorded run; at least one.
 pub fn parts_of_run(folder: &Path, info: &RunInfo) -> anyhow::Result<Vec<Part>> {
-    let left_out = info.options["without_operations"].as_str();
-    let Some(recorded) = info.options.get(PARTS) else {
+    let left_out = info.options.without_operations.as_deref();
+    let Some(recorded) = info.options.parts.clone() else {
         let workload = without_operations(recorded_run::workload(folder, info)?, left_out);
-        let promise = Promise::of_run(info, workload)?;
+        let promise = Promise::of_run(&info.options, info.options.property.as_deref(), workload)?;
         return Ok(vec![Part { workload, promise, clients: Clients::all(1) }]);
     };
-    let recorded = Vec::<RecordedPart>::deserialize(recorded).context("run.json: workloads")?;
     let counts: Vec<usize> = recorded.iter().map(|part| part.clients).collect();
     let is_possible = |count: &usize| (1..=usize::from(u16::MAX)).contains(count);
     anyhow::ensure!(
@@ -109,9 +112,8 @@ pub fn parts_of_run(folder: &Path, info: &RunInfo) -> anyhow::Result<Vec<Part>> 
     for (part, clients) in recorded.into_iter().zip(Clients::divide(&counts)) {
         let workload =
             without_operations(recorded_run::read_part_workload(folder, &part.name)?, left_out);
-        let mut alone = info.clone();
-        alone.options["property"] = part.property.into();
-        parts.push(Part { workload, promise: Promise::of_run(&alone, workload)?, clients });
+        let promise = Promise::of_run(&info.options, part.property.as_deref(), workload)?;
+        parts.push(Part { workload, promise, clients });
     }
     Ok(parts)
 }

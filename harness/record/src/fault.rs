@@ -98,6 +98,16 @@ impl FaultRecord {
         Some(self.installed_time?..self.healed_time?)
     }
 
+    /// The number of directed links that the fault affects, if it is one of links.
+    pub fn link_count(&self) -> Option<usize> {
+        self.parameters["links"].as_array().map(Vec::len)
+    }
+
+    /// The numbers of the clients that the fault has paused.
+    pub fn paused_clients(&self) -> impl Iterator<Item = u64> {
+        self.parameters["clients"].as_array().into_iter().flatten().filter_map(Value::as_u64)
+    }
+
     /// What the probes saw, as a sentence for a reader.
     pub fn evidence_summary(&self) -> Option<&str> {
         self.evidence["summary"].as_str()

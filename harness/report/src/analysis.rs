@@ -115,7 +115,7 @@ pub fn analyze_with_metrics<'a>(
 
     let mut recovery = recovery_check::judge(facts, &measurement, &operations);
     checks.extend(recovery_check::excuse_starved(&mut recovery, facts, &measurement));
-    if run.options[CONTROL].is_string() {
+    if run.options.is_control {
         let is_broken = folder.is_some_and(|folder| folder.join(CONTROL_FILE).exists());
         checks.retain(|check| counts_in_control(run, check, is_broken));
     }
@@ -179,7 +179,7 @@ fn summary(
     }
     sentences.push(found(results));
     if let Some(explained) = first_counterexample(results) {
-        let effects = RunEffects::of_run(run);
+        let effects = &run.options.effects;
         let effects = effects.of(&run.workload);
         sentences.extend(foreign_answer::in_counterexample(explained, events, effects));
     }
@@ -260,7 +260,7 @@ fn setting(run: &RunInfo, facts: &RunFacts, results: &Results, metrics: &Metrics
         kinds => format!("with {}", words::join_with_and(kinds)),
     };
     let stopped = match &facts.proved {
-        Some(proved) if run.options["stop_at_crash"] == true => {
+        Some(proved) if run.options.stops_at_crash => {
             format!("; the run ended when {proved}")
         }
         Some(proved) => format!("; --fail-fast ended the run when {proved}"),

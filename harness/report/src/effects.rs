@@ -5,9 +5,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use workloads::history::effect::Effects;
 
-use crate::results::RunInfo;
-
-/// The entry of [`RunInfo::options`] with the [`RunEffects`].
+/// The entry of the options in `run.json` with the [`RunEffects`]. A run of an earlier release lacks it, and
+/// has only the defaults for well-known function names.
 pub const EFFECTS: &str = "effects";
 
 /// The effects of each workload, by its name.
@@ -16,12 +15,6 @@ pub const EFFECTS: &str = "effects";
 pub struct RunEffects(pub BTreeMap<String, Effects>);
 
 impl RunEffects {
-    /// Reads the effects from `run.json`. A run of an earlier release has only the defaults for well-known function
-    /// names.
-    pub fn of_run(run: &RunInfo) -> RunEffects {
-        RunEffects::deserialize(&run.options[EFFECTS]).unwrap_or_default()
-    }
-
     /// The effects of one workload.
     pub fn of(&self, workload: &str) -> &Effects {
         self.0.get(workload).unwrap_or(Effects::FAMILIAR)

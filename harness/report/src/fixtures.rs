@@ -29,7 +29,7 @@ pub fn run(faults: &[&str]) -> RunInfo {
         platform_notes: Vec::new(),
         setup: None,
         bug: None,
-        options: Value::Null,
+        options: Default::default(),
         version: "0.0.0".to_owned(),
         host: Value::Null,
         checklist: Default::default(),

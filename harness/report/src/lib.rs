@@ -45,6 +45,7 @@ pub mod recorded_run;
 mod recovery_check;
 pub mod results;
 mod run_checks;
+pub mod run_options;
 pub mod shown;
 pub mod stdout;
 pub mod terminal;

@@ -46,7 +46,7 @@ pub fn fault_windows(faults: &[FaultRecord], end: u64) -> Vec<FaultWindow> {
         .iter()
         .filter(|fault| fault.outcome != FaultOutcome::Skipped)
         .filter_map(|fault| {
-            let start = fault.installed_time?;
+            let start = fault.in_force()?.start;
             Some(FaultWindow {
                 index: fault.index,
                 kind: fault.kind.clone(),

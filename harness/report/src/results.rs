@@ -10,6 +10,7 @@ use workloads::checker::{Check, Verdict};
 use crate::coverage::CoverageCell;
 use crate::metrics::leader_of;
 use crate::numbers::{FaultCounts, FaultRecovery, FaultWindow, FunctionCounts, Recovery};
+use crate::run_options::RunOptions;
 
 /// Version of `run.json`, `results.json` and `schedule.jsonl`.
 pub const FORMAT: u32 = 1;
@@ -48,7 +49,7 @@ pub struct RunInfo {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bug: Option<String>,
     /// All effective options.
-    pub options: Value,
+    pub options: RunOptions,
     /// Harness version and git commit.
     pub version: String,
     /// Host facts: cores, kernel, fsync latency.
@@ -71,24 +72,7 @@ const DECISIVE: [(&str, &str); 6] = [
 /// Options of a run that apply to the Breakwater store only.
 const STORE_OPTIONS: &[&str] = &["storage", "shards", "snapshot_entries", "setup", "bug"];
 
-/// The entry of [`RunInfo::options`] with the `name` and the `version` of the system, and the options
-/// that it `ignores`.
-pub const ADAPTER_FILE: &str = "description";
-/// The keys in [`ADAPTER_FILE`] of the system's services, and of the sentences about what a run could not do as
-/// described.
-pub const SERVICES: &str = "services";
-/// See [`SERVICES`].
-pub const REMARKS: &str = "remarks";
-/// The entry of [`ADAPTER_FILE`] with the parts of the built-in store that the run does not test.
-pub const UNTESTED_PARTS: &str = "untested_parts";
-/// The entry of [`ADAPTER_FILE`] with the limits of all runs of the system.
-pub const LIMITS: &str = "limits";
-/// The key of the adapter file's `[[known]]` bugs that the tested version has.
-pub const KNOWN_BUGS: &str = "known_bugs";
-/// The key of the sentences that say which requests the client sends for the workloads of the run.
-pub const REQUESTS: &str = "requests";
-
-/// Whether an option has no effect on this system, in a run that was recorded without [`ADAPTER_FILE`].
+/// Whether an option has no effect on this system, in a run that was recorded without the facts of its adapter file.
 pub(crate) fn ignores_option(system: &str, option: &str) -> bool {
     match system {
         "store" => false,
@@ -123,9 +107,14 @@ impl RunInfo {
         sentences.filter_map(Value::as_str).collect()
     }
 
+    /// Whether a real run was made by a build without optimisation. Virtual time does not pass while a program computes.
+    pub(crate) fn is_slowed_by_build(&self) -> bool {
+        self.world == "real" && self.host["optimised"] == false
+    }
+
     /// Whether an option had no effect on the system of the run.
     pub fn ignores(&self, option: &str) -> bool {
-        match self.options[ADAPTER_FILE]["ignores"].as_array() {
+        match &self.options.system.ignores {
             Some(ignored) => ignored.iter().any(|name| name == option),
             None => ignores_option(&self.system, option),
         }
@@ -133,21 +122,20 @@ impl RunInfo {
 
     /// The nodes of each service, such as `db: n1, n2; proxy: n3`; none if all nodes are alike.
     pub fn services_text(&self) -> Option<&str> {
-        self.options[ADAPTER_FILE][SERVICES].as_str()
+        self.options.system.services.as_deref()
     }
 
     /// The name of the system, with its version if that is known.
     pub fn system_with_version(&self) -> String {
-        let recorded = |field: &str| self.options[ADAPTER_FILE][field].as_str();
-        let name = recorded("name").unwrap_or(&self.system);
-        format!("{name} {}", recorded("version").unwrap_or_default()).trim_end().to_owned()
+        let name = self.options.system.name.as_ref().unwrap_or(&self.system);
+        format!("{name} {}", self.options.system.version).trim_end().to_owned()
     }
 
     /// The options that affect what the run can prove and differ from their defaults, as written on
     /// the command line.
     pub(crate) fn unusual_settings(&self) -> Vec<String> {
         let unusual = DECISIVE.iter().filter_map(|&(name, usual)| {
-            let value = self.options.get(name)?.as_str()?;
+            let value = self.options.all().get(name)?.as_str()?;
             let says_something = value != usual && !self.ignores(name);
             says_something.then(|| format!("--{} {value}", name.replace('_', "-")))
         });

@@ -98,7 +98,7 @@ fn check_complete(run: &RunInfo, facts: &RunFacts) -> Check {
         _ if facts.interrupted => {
             (Verdict::Unknown, format!("the run was stopped early, after {length}"))
         }
-        Some(crash) if run.options["stop_at_crash"] == true && facts.final_heal.is_none() => {
+        Some(crash) if run.options.stops_at_crash && facts.final_heal.is_none() => {
             (Verdict::Unknown, format!("the run ended when {crash}, without final reads"))
         }
         _ => (Verdict::Valid, format!("the run came to its end after {length}")),
@@ -155,7 +155,7 @@ fn check_faults(run: &RunInfo, counts: &[FaultCounts], records: &[FaultRecord]) 
 }
 
 fn has_episodes(run: &RunInfo) -> bool {
-    run.options["episodes"] == true
+    run.options.has_episodes
 }
 
 /// Whether a fault gave commands while a node crashed at an event. They may rightly all fail.

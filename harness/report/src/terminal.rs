@@ -14,7 +14,7 @@ use crate::assertions::Assertions;
 use crate::exit_code::Exit;
 use crate::metrics::{Metrics, Recording};
 use crate::numbers::RecoveryOutcome;
-use crate::results::{ADAPTER_FILE, Results, RunFacts, RunInfo, UNTESTED_PARTS};
+use crate::results::{Results, RunFacts, RunInfo};
 use crate::{conclusion, disk_losses, metric_lines, shown, words};
 
 /// Whether escape sequences may be used. Colour only repeats what the words say.
@@ -131,7 +131,7 @@ fn render(
         );
         line(if position == 0 { "untested" } else { "" }, one_line(&text));
     }
-    if let Some(parts) = run.options[ADAPTER_FILE][UNTESTED_PARTS].as_str()
+    if let Some(parts) = &run.options.system.untested_parts
         && results.exit() == Exit::Valid
     {
         let smoke = format!("{} suite smoke", record::program::command());

@@ -24,7 +24,7 @@ pub(crate) fn apply(
 ) {
     let (name, reason) = if facts.was_disk_too_full {
         (DISK_SPACE, DISK_TOO_FULL)
-    } else if run.options["crash_stacks"] == true {
+    } else if run.options.traces_crashes {
         (TRACED, WAS_TRACED)
     } else {
         return;

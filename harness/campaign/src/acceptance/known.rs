@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 
 use nemesis::FaultClass;
 use platform::output;
-use report::results::{ADAPTER_FILE, KNOWN_BUGS};
 use runner::failure::{FaultsAndSettings, Signature};
 use runner::run::Run;
 use runner::run::detection::evidence;
@@ -40,7 +39,7 @@ pub(super) fn check(table: &toml::Table) -> Result<(), String> {
 
 /// The first known bug that fits `failure` of `run`, which has lost these files.
 pub(crate) fn matching(run: &Run, failure: &Signature, lost: &BTreeSet<String>) -> Option<Label> {
-    let tables = run.info.options[ADAPTER_FILE][KNOWN_BUGS].as_array()?;
+    let tables = &run.info.options.system.known_bugs;
     let mut bugs = tables.iter().flat_map(KnownBug::deserialize).filter(|bug| {
         let is_lost = |path: &String| lost.iter().any(|it| it == path);
         bug.failures.iter().any(|known| known.matches_failure(failure))

@@ -196,7 +196,7 @@ mod tests {
             Op { process: 0, f: "read", start: 40 * number, latency: ms, outcome }
         };
         let run = RecordedRun {
-            info: RunInfo { options: json!({ "rate": rate }), ..fixtures::run(&[]) },
+            info: RunInfo { options: json!({ "rate": rate }).into(), ..fixtures::run(&[]) },
             events: fixtures::history(&Vec::from_iter((0..240).map(read))),
             truncated: None,
             facts: fixtures::facts(),

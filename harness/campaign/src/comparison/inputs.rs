@@ -24,7 +24,7 @@ pub(super) fn planned_faults(folder: &Path) -> Option<Vec<String>> {
 /// All inputs of a run that have a value, by name.
 pub(super) fn of_run(run: &RunInfo, planned_faults: &[String]) -> BTreeMap<String, String> {
     let mut inputs = BTreeMap::new();
-    add_value(&mut inputs, "", &run.options);
+    add_value(&mut inputs, "", run.options.all());
     inputs.retain(|name, _| !IGNORED.contains(&name.as_str()));
     inputs.insert("world".to_owned(), run.world.clone());
     inputs.insert("version".to_owned(), run.version.clone());

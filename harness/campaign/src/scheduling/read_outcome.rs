@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use record::{EVENT, FaultRecord};
 use report::assertions::Assertions;
-use report::results::{ADAPTER_FILE, LIMITS};
 use report::{disk_losses, terminal};
 use runner::failure::{
     CRASH, Evidence, Failure, FaultEffects, HARNESS, START, Signature, USAGE, is_limit, title,
@@ -196,12 +195,11 @@ fn describe(story: &Story<'_>) -> RunFailure {
 }
 
 fn read_observations(run: &Run) -> Observations {
-    let waived = run.info.options["waive"].as_str().into_iter().flat_map(|names| names.split(','));
     Observations {
         assertions: AssertionCounts::of_run(&Assertions::read(run.folder())),
         test_commands: TestCommands::of_run(run.folder()),
         checked_limits: checked_limits(run),
-        waived: waived.map(str::to_owned).collect(),
+        waived: run.info.options.waived.iter().cloned().collect(),
         refused_calls: repetition::refused_calls(run.folder()),
         has_own_load: false,
     }
@@ -209,12 +207,12 @@ fn read_observations(run: &Run) -> Observations {
 
 /// For each limit in the adapter file, whether `run` has decided it.
 fn checked_limits(run: &Run) -> BTreeMap<String, bool> {
-    let limits = run.info.options[ADAPTER_FILE][LIMITS].as_array().into_iter().flatten();
+    let limits = run.info.options.system.limits.iter();
     let checks = run.results.iter().flat_map(|results| &results.checks);
     let decided = Vec::from_iter(checks.filter(|it| it.verdict != Verdict::Unknown));
     let has_check =
         |limit: &str| decided.iter().any(|it| it.name.strip_prefix("limit ") == Some(limit));
-    limits.filter_map(|it| it.as_str()).map(|it| (it.to_owned(), has_check(it))).collect()
+    limits.map(|it| (it.to_owned(), has_check(it))).collect()
 }
 
 fn portable_scenario_command(run: &Run, failure: &Signature) -> Option<String> {
@@ -230,7 +228,8 @@ mod tests {
     fn a_limit_without_a_check_is_recorded_as_unchecked() {
         let folder = tempfile::tempdir().unwrap();
         let mut info = report::fixtures::run(&[]);
-        info.options[ADAPTER_FILE][LIMITS] = ["failover under 5s"].into();
+        info.options =
+            serde_json::json!({ "description": { "limits": ["failover under 5s"] } }).into();
         report::files::write_run(folder.path(), &info).unwrap();
         assert_eq!(
             checked_limits(&Run::read(folder.path()).unwrap()),

@@ -139,7 +139,7 @@ impl Measured {
         if let Some(latency) = Samples(latencies.collect()).median() {
             self.latencies.add(latency);
         }
-        let is_simulated = run.info.options["world"] == "sealed";
+        let is_simulated = run.info.world == "sealed";
         let samples =
             if is_simulated { &mut self.simulated_capacities } else { &mut self.capacities };
         saturated_rate(&run.events[..calm]).into_iter().for_each(|rate| samples.add(rate));

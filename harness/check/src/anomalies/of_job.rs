@@ -49,7 +49,7 @@ fn of_run(check: &Check, job: &Job, limit: &dyn Budget) -> Option<Check> {
     let position = expected
         .iter()
         .position(|it| it.model == job.model && it.property == job.checker.property())?;
-    let (events, effects) = (&part.clients.events(&run.events), RunEffects::of_run(&run.info));
+    let (events, effects) = (&part.clients.events(&run.events), &run.info.options.effects);
     let effects = effects.of(part.workload.name);
     let history = History {
         part,

@@ -147,7 +147,7 @@ fn refuse_unknown_kinds<'a>(
 fn jobs_of(args: &CheckArgs, file: &Path) -> anyhow::Result<Vec<Job>> {
     let property = args.property.as_deref();
     if let Ok(info) = report::recorded_run::info(file)
-        && info.options.get(report::combined::PARTS).is_some()
+        && info.options.parts.is_some()
     {
         return jobs_of_parts(args, file, &parts_of_run(file, &info)?);
     }

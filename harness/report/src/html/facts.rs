@@ -5,7 +5,7 @@ use record::program;
 use serde_json::Value;
 
 use crate::html::{ReportInput, evidence};
-use crate::results::{ABOUT_WORLD, ADAPTER_FILE, RunInfo};
+use crate::results::{ABOUT_WORLD, RunInfo};
 use crate::words;
 
 /// Options that the harness gives to its own runs, and that its help does not list.
@@ -70,7 +70,7 @@ pub(crate) fn key_facts(input: &ReportInput<'_>) -> Markup {
                     dd.command { code #command { (words_apart(&command)) } button.copy type="button" data-copy="command" hidden { "Copy" } }
                 }
             }
-            @if !evidence::is_empty(&run.options) {
+            @if !evidence::is_empty(run.options.all()) {
                 details {
                     summary { "All options" }
                     (evidence::table(&options_of(run)))
@@ -82,10 +82,11 @@ pub(crate) fn key_facts(input: &ReportInput<'_>) -> Markup {
 
 /// The options that apply to this system, with the seed that was drawn if none was given.
 fn options_of(run: &RunInfo) -> Value {
-    let mut options = run.options.clone();
+    let mut options = run.options.all().clone();
     if let Value::Object(fields) = &mut options {
         fields.retain(|name, value| {
-            let is_hidden = name == ADAPTER_FILE || HIDDEN_OPTIONS.contains(&name.as_str());
+            let is_hidden =
+                name == crate::run_options::SYSTEM || HIDDEN_OPTIONS.contains(&name.as_str());
             !is_hidden && !run.ignores(name) && !value.as_array().is_some_and(Vec::is_empty)
         });
         fields.insert("seed".to_owned(), run.seed.into());
@@ -167,7 +168,7 @@ mod tests {
         assert_eq!(names("postgres"), ["nodes", "fsync", "seed"]);
         assert_eq!(names("etcd"), ["nodes", "seed"]);
         let mut described = RunInfo { options: options.clone(), ..crate::fixtures::run(&[]) };
-        described.options[ADAPTER_FILE] = serde_json::json!({ "ignores": ["shards"] });
+        described.options.system.ignores = Some(vec!["shards".to_owned()]);
         assert_eq!(
             Vec::from_iter(options_of(&described).as_object().unwrap().keys()),
             ["nodes", "fsync", "seed"]

@@ -16,7 +16,6 @@ use crate::html::{
 };
 use crate::metrics::{Measurement, Metrics, Recording};
 use crate::numbers::RecoveryOutcome;
-use crate::results::{ADAPTER_FILE, UNTESTED_PARTS};
 use crate::terminal::headline;
 use crate::trace::Trace;
 use crate::{conclusion, shown, words};
@@ -139,8 +138,7 @@ fn summary(input: &ReportInput<'_>) -> Markup {
 
 /// The caveats that a reader must know before trusting the metrics.
 fn caveats(input: &ReportInput<'_>, notes: &[String]) -> Markup {
-    // Virtual time does not pass while a program computes.
-    let is_slowed = input.run.world == "real" && input.run.host["optimised"] == false;
+    let is_slowed = input.run.is_slowed_by_build();
     html! {
         @if is_slowed || !notes.is_empty() {
             ul.caveats {
@@ -194,7 +192,7 @@ fn hero(input: &ReportInput<'_>, metrics: &Metrics, is_explained: bool) -> Marku
                 }
             } }
             @if results.exit() != Exit::Valid && !is_explained { (summary(input)) }
-            @if let Some(parts) = run.options[ADAPTER_FILE][UNTESTED_PARTS].as_str().filter(|_| results.exit() == Exit::Valid) {
+            @if let Some(parts) = run.options.system.untested_parts.as_ref().filter(|_| results.exit() == Exit::Valid) {
                 p.note { "Not tested: " (evidence::render_prose(parts)) "." }
             }
             @if !facts.harness_failures.is_empty() {

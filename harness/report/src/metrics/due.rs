@@ -128,13 +128,8 @@ pub(super) fn operations<'a>(
 fn client_pauses(recording: Recording<'_>) -> BTreeMap<usize, Vec<Range<u64>>> {
     let mut pauses: BTreeMap<usize, Vec<Range<u64>>> = BTreeMap::new();
     for fault in recording.faults.iter().filter(|fault| fault.kind == "client-pause") {
-        let Some(start) = fault.installed_time else { continue };
-        let clients = fault.parameters["clients"].as_array().into_iter().flatten();
-        for client in clients.filter_map(serde_json::Value::as_u64) {
-            pauses
-                .entry(client as usize)
-                .or_default()
-                .push(start..fault.healed_time.unwrap_or(u64::MAX));
+        for client in fault.paused_clients() {
+            pauses.entry(client as usize).or_default().extend(fault.in_force());
         }
     }
     pauses
@@ -145,7 +140,7 @@ fn sent<'a>(
     load: &LoadRecord,
     reads: &[&str],
 ) -> Vec<ScheduledOperation<'a>> {
-    let effects = RunEffects::of_run(recording.run);
+    let effects = &recording.run.options.effects;
     let held = BTreeSet::from_iter(&load.held);
     let workloads = workloads_of_clients(recording.run);
     let clients = load.clients.max(workloads.len());
@@ -200,13 +195,10 @@ fn sent<'a>(
 
 /// The name of each client's workload; empty for a run with one workload.
 fn workloads_of_clients(run: &RunInfo) -> Vec<&str> {
-    let mut names = Vec::new();
-    for part in run.options[PARTS].as_array().into_iter().flatten() {
-        let clients = part["clients"].as_u64().and_then(|count| u16::try_from(count).ok());
-        let name = part["name"].as_str().unwrap_or_default();
-        names.extend(std::iter::repeat_n(name, clients.unwrap_or_default().into()));
-    }
-    names
+    let parts = run.options.parts.iter().flatten();
+    parts
+        .flat_map(|part| std::iter::repeat_n(&*part.name, part.clients.min(u16::MAX.into())))
+        .collect()
 }
 
 /// The errors with which a client that marks no refusal probably reports a `cas` that found another

@@ -109,10 +109,13 @@ impl LoadRecord {
 
     /// Reconstructs as much of the record as the other files of a run show.
     pub(super) fn reconstruct(Recording { run, facts, .. }: Recording<'_>) -> LoadRecord {
-        let time_limit = run.options["time_limit"].as_str().map(humantime::parse_duration);
-        let time_limit = time_limit.and_then(Result::ok).map(|time| time.as_nanos() as u64);
+        let time_limit = run.options.time_limit.map(|time| time.as_nanos() as u64);
         LoadRecord {
-            pacing: if run.options["rate"] == 0.0 { Pacing::ClosedLoop } else { Pacing::OpenLoop },
+            pacing: if run.options.rate == Some(0.0) {
+                Pacing::ClosedLoop
+            } else {
+                Pacing::OpenLoop
+            },
             end: time_limit.unwrap_or(u64::MAX).min(facts.end),
             recovery_limit: facts.recovery_limit,
             ..LoadRecord::default()

@@ -70,6 +70,6 @@ impl Majority {
 
 /// The nodes that a fault takes from the majority. A fault of a single link takes only one end of that link.
 fn lost_nodes(fault: &FaultRecord) -> impl Iterator<Item = &impl ToString> {
-    let has_one_link = fault.parameters["links"].as_array().is_some_and(|links| links.len() <= 2);
+    let has_one_link = fault.link_count().is_some_and(|links| links <= 2);
     fault.targets.iter().take(if has_one_link { 1 } else { usize::MAX })
 }

@@ -186,10 +186,7 @@ impl<'a> Measurement<'a> {
             (operation.f, operation.is_write) =
                 operation.replaced.unwrap_or((operation.f, operation.is_write));
         }
-        let warm_up = recording.run.options["warm_up"]
-            .as_str()
-            .and_then(|it| humantime::parse_duration(it).ok());
-        let warm_up = warm_up.map_or(0, |time| time.as_nanos() as u64);
+        let warm_up = recording.run.options.warm_up.map_or(0, |time| time.as_nanos() as u64);
         operations.retain(|operation| operation.due >= warm_up);
         // The operations of a recovery crowd around its end, so they would distort every share.
         operations.retain(|operation| load.added.binary_search(&operation.due).is_err());

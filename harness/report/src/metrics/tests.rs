@@ -148,8 +148,10 @@ impl Run {
 
     fn limit_check(&self, limit: &str) -> workloads::checker::Check {
         limit.parse::<Limit>().unwrap();
-        let info =
-            RunInfo { options: serde_json::json!({ "limit": [limit] }), ..self.info.clone() };
+        let info = RunInfo {
+            options: serde_json::json!({ "limit": [limit] }).into(),
+            ..self.info.clone()
+        };
         self.measure().limit_checks(&info).remove(0)
     }
 }

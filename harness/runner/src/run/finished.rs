@@ -76,7 +76,7 @@ pub fn judge_recorded(run: &Run) -> anyhow::Result<(Judged<'_>, Run)> {
     let (folder, run) = (run.folder(), run.recorded()?);
     let parts = promise::parts_of_run(folder, &run.info)?;
     let budget = CheckBudget::start(std::time::Duration::from_secs(60), 2 << 30);
-    let effects = report::effects::RunEffects::of_run(&run.info);
+    let effects = &run.info.options.effects;
     let mut checks =
         judging::checks(&parts, &effects, &run.events, &run.faults, &run.facts, &budget);
     checks.extend(recorded_run::node_checks(folder)?);

@@ -31,6 +31,7 @@ pub mod process;
 pub mod read_only;
 pub mod recorded;
 pub mod records;
+mod run_info;
 pub mod simulation;
 pub mod spec;
 pub mod start;
@@ -53,7 +54,7 @@ use report::effects::EFFECTS;
 use report::exit_code::{Exit, Tally};
 use report::files::{self, WriteError};
 use report::metrics::Recording;
-use report::results::{ADAPTER_FILE, FORMAT, LIMITS, REMARKS, RunInfo, SERVICES, UNTESTED_PARTS};
+use report::results::{FORMAT, RunInfo};
 use report::{analysis, checklist, recorded_run};
 use systems::seed::stream_seed;
 use systems::setup::processes;
@@ -72,7 +73,6 @@ use self::process::ChosenPlatform;
 use self::process::progress::ProgressPrinter;
 use self::process::stop::Stop;
 pub use self::recorded::Run;
-use self::records::CHOSEN_SETTINGS;
 use self::records::disk_space::{self, DiskWatch};
 use self::records::live_run::LiveRun;
 use self::records::run_folder::RunFolder;
@@ -134,15 +134,12 @@ pub fn create_run_folder(
         // Only `exec` and `check` on the current run need the record.
         tracing::warn!("{error:#}");
     }
-    let mut info = run_info(options, platform, platform_notes, &run_folder, started);
-    if options.has_requirement(Requirement::Disk) {
-        info.options["disk_model"] = spec.disk_model.unwrap_or_default().to_string().into();
-    }
+    let info = run_info::describe(options, platform, platform_notes, &run_folder, started);
     files::write_run(&run_folder.path(), &info)?;
     machine_paths::record_run(&run_folder.path(), run_folder.root())?;
     recorded_variables::record(&run_folder.path(), &options.adapter_file())?;
     combined::keep_own_workloads(&run_folder.path(), &options.parts)?;
-    let kept = scenario::of_run(&info.options, options.seed);
+    let kept = scenario::of_run(info.options.all(), options.seed);
     let about = match spec.world {
         World::Real => format!("The faults of {}.", info.run),
         // The harness inside reads the file, so the name of the run would be an input of the world.
@@ -450,75 +447,4 @@ pub fn relative_to_cwd(path: impl AsRef<Path>) -> String {
     let path = path.as_ref();
     let here = std::env::current_dir().unwrap_or_default();
     path.trim_prefix(&here).display().to_string()
-}
-
-fn run_info(
-    options: &ResolvedRun,
-    platform: &str,
-    mut platform_notes: Vec<String>,
-    run_folder: &RunFolder,
-    started: jiff::Timestamp,
-) -> RunInfo {
-    let spec = &options.spec;
-    let adapter_file = options.adapter_file();
-    let mut recorded = spec.recorded();
-    recorded[ADAPTER_FILE] = serde_json::json!({
-        "name": adapter_file.name(),
-        "version": adapter_file.version().unwrap_or_default(),
-        "ignores": warnings::ignored(&adapter_file),
-    });
-    let chosen = adapter_file.settings().iter().filter(|setting| !setting.is_constant());
-    let mut settings =
-        Vec::from_iter(chosen.map(|it| format!("{}={}", it.name, options.settings.get(it.name))));
-    settings.sort();
-    recorded[ADAPTER_FILE][CHOSEN_SETTINGS] = settings.join(",").into();
-    let remarks = adapter_file.remarks();
-    platform_notes.extend(remarks.clone());
-    if let Some(legend) = adapter_file.services_text() {
-        recorded[ADAPTER_FILE][SERVICES] = legend.into();
-    }
-    if !adapter_file.limits().is_empty() {
-        recorded[ADAPTER_FILE][LIMITS] = adapter_file.limits().into();
-    }
-    let known = adapter_file.known_bugs();
-    if !known.is_empty() {
-        recorded[ADAPTER_FILE][report::results::KNOWN_BUGS] = serde_json::json!(known);
-    }
-    let requests = adapter_file.requests(options.parts.iter().map(|part| part.workload.name));
-    if !requests.is_empty() {
-        recorded[ADAPTER_FILE][report::results::REQUESTS] = requests.into();
-    }
-    if adapter_file.is_store() {
-        recorded[ADAPTER_FILE][UNTESTED_PARTS] = prepare::left_out::untested_parts(options).into();
-    }
-    if !remarks.is_empty() {
-        recorded[ADAPTER_FILE][REMARKS] = remarks.into();
-    }
-    recorded_images::record(&mut recorded[ADAPTER_FILE], &mut platform_notes);
-    combined::record(&mut recorded, &options.parts);
-    recorded[EFFECTS] = serde_json::json!(options.effects());
-    RunInfo {
-        format: FORMAT,
-        run: run_folder.name().to_owned(),
-        world: spec.world.to_string(),
-        started: started.strftime("%Y-%m-%dT%H:%M:%SZ").to_string(),
-        workload: options.workload_name(),
-        faults: options.promised_faults(),
-        system: options.system.name.to_owned(),
-        nodes: spec.nodes,
-        seed: options.seed,
-        command: match &spec.repeat {
-            Repeat::Arguments => command_line::repeat_command(options.seed),
-            Repeat::Command(command) => command.clone(),
-            Repeat::Scenario => command_line::scenario_command(&run_folder.path()),
-        },
-        platform: platform.to_owned(),
-        platform_notes,
-        setup: options.setup.as_ref().map(ToString::to_string),
-        bug: spec.bug.clone(),
-        options: recorded,
-        version: crate::host::version(),
-        host: crate::host::facts(&run_folder.path()),
-        checklist: options.checklist(),
-    }
 }

@@ -55,7 +55,7 @@ pub fn replay(runs: &ChildRuns, spec: &ReplaySpec, show: fn(&str)) -> anyhow::Re
         show("original       was stopped early, so a complete replay differs from it\n");
     }
     let adapter_file = again.adapter.as_deref();
-    let recorded = rerun.info.options["adapter"].as_str().map(Path::new);
+    let recorded = rerun.info.options.adapter.as_deref();
     if let Some(now) = adapter_file.filter(|_| adapter_file != recorded) {
         output::note(&format!("with the adapter file {}", now.display()));
     }

@@ -15,7 +15,7 @@ const FILES_MAX: usize = 8;
 pub(super) fn losses(run: &RecordedRun, observed: &Observed, violation: Option<u64>) -> Vec<Row> {
     let began = |file: &LostFile| {
         let fault = run.faults.iter().find(|fault| fault.index == file.fault)?;
-        fault.installed_time.filter(|time| violation.is_none_or(|end| *time <= end))
+        Some(fault.in_force()?.start).filter(|_| fault.had_begun_by(violation.unwrap_or(u64::MAX)))
     };
     let is_named = |file: &LostFile| {
         let mut findings = run.facts.node_findings.iter();

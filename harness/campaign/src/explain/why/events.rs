@@ -100,7 +100,7 @@ The branches single out no moment in this interval, \
 fn without_event(run: &RecordedRun, time: u64) -> String {
     let in_force = run.faults.iter().filter(|fault| fault.healed_time.is_none_or(|end| end > time));
     let lasted = in_force.filter_map(|fault| {
-        let lasted = words::duration(time.checked_sub(fault.installed_time?)?);
+        let lasted = words::duration(time.checked_sub(fault.in_force()?.start)?);
         Some(format!("`{}` had lasted {lasted}", fault.description))
     });
     match lasted.collect::<Vec<_>>().as_slice() {
@@ -124,7 +124,8 @@ fn faults(run: &RecordedRun, from: u64, to: u64) -> Vec<Event> {
         let evidence = fault.evidence_summary().and_then(|summary| summary.split("; ").next());
         let evidence = words::shorten(evidence.unwrap_or_default(), 160);
         // A fault begins between its planned time and the time at which all of it is in force.
-        let start = from.max(fault.planned_time).min(fault.installed_time.unwrap_or(to));
+        let start =
+            from.max(fault.planned_time).min(fault.in_force().map_or(to, |span| span.start));
         add(start, format!("the fault `{}` began ({evidence})", fault.description));
         if let Some(end) = fault.healed_time {
             add(end, format!("the fault `{}` was healed", fault.description));

@@ -2,7 +2,7 @@
 
 use record::NodeId;
 use report::recorded_run::RecordedRun;
-use report::results::{ADAPTER_FILE, REQUESTS, Results, RunInfo};
+use report::results::{Results, RunInfo};
 use report::{disk_losses, words};
 use runner::failure::Failure;
 use runner::run::records::recorded_images;
@@ -72,19 +72,18 @@ impl<'a> ShownRun<'a> {
     /// What the clients do, and which requests of the system that means.
     pub(super) fn requests(&self) -> Vec<String> {
         let info = &self.recorded.info;
-        let described = info.options[ADAPTER_FILE][REQUESTS].as_array().into_iter().flatten();
         let workloads = combined::workload_names(&info.workload).flat_map(registry::workload);
         let purposes = workloads.filter(|it| !it.about.is_empty()).map(|workload| {
             let about = workload.about.split(" Finds ").next().unwrap_or_default();
             format!("The workload `{}`: {about}", workload.name)
         });
-        purposes.chain(described.filter_map(|it| it.as_str().map(str::to_owned))).collect()
+        purposes.chain(info.options.system.requests.iter().cloned()).collect()
     }
 
     pub(super) fn facts(&self, needs_posix: bool) -> Vec<PageFact> {
         let RecordedRun { info, faults, .. } = self.recorded;
         let fact = |name, value| PageFact { name, value };
-        let rate = self.scenario.options.get("rate").unwrap_or_default();
+        let rate = info.options.rate.unwrap_or_default();
         let mut facts = vec![fact("System", version(info))];
         let images = recorded_images::of_run(info);
         facts.extend(images.map(|(source, digest)| fact("Image", format!("{source}, {digest}"))));
@@ -119,14 +118,14 @@ impl<'a> ShownRun<'a> {
 
 /// The name and version of the system. In an upgrade test, either version may have the defect.
 pub(super) fn version(info: &RunInfo) -> String {
-    let upgrade = if info.options["upgrade_to"].is_null() { "" } else { " or its upgrade" };
+    let upgrade = if info.options.has_upgrade { " or its upgrade" } else { "" };
     info.system_with_version() + upgrade
 }
 
 fn settings(info: &RunInfo) -> String {
     let option = |name: &&str| {
         let stored = name.replace('-', "_");
-        let value = Some(&info.options[&stored])
+        let value = Some(&info.options.all()[&stored])
             // Zero stands for the default of the system.
             .filter(|value| !value.is_null() && **value != 0 && !info.ignores(&stored))?;
         Some(format!("{name} {}", value.as_str().map_or_else(|| value.to_string(), str::to_owned)))

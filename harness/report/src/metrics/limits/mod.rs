@@ -12,7 +12,7 @@ use workloads::checker::{Check, Verdict};
 use super::{Cost, Period};
 use super::{FaultMetrics, Latency, Measurement, Outage, Outcome, ScheduledOperation};
 use super::{Pacing, Percentile, Phase, Scope};
-use crate::results::{ADAPTER_FILE, LIMITS, RunInfo};
+use crate::results::RunInfo;
 use crate::words;
 
 const NOT_MEASURED: &str = "not measured";
@@ -231,10 +231,8 @@ impl Measurement<'_> {
     pub(crate) fn limit_checks(&self, run: &RunInfo) -> Vec<Check> {
         let mut checks: Vec<Check> = Vec::new();
         let alternatives = LazyCell::new(|| self.alternative_read_sets());
-        let [own, general] = [&run.options["limit"], &run.options[ADAPTER_FILE][LIMITS]]
-            .map(|texts| texts.as_array().into_iter().flatten());
+        let [own, general] = [&run.options.limits, &run.options.system.limits].map(|it| it.iter());
         for (text, is_general) in own.map(|it| (it, false)).chain(general.map(|it| (it, true))) {
-            let text = text.as_str().unwrap_or_default();
             let name = format!("limit {text}");
             if checks.iter().all(|check| check.name != name) {
                 let limit = text.parse().map(|limit| Limit { is_general, ..limit });

@@ -181,7 +181,7 @@ fn a_limit_that_depends_on_an_unfamiliar_name_names_the_line_to_add() {
     assert_eq!(check.verdict, Unknown);
     assert!(check.reason.unwrap().contains("effect = \"read\""));
     assert_eq!(run.limit("availability over 50%"), Valid);
-    run.info.options = json!({ "effects": { &run.info.workload: { "lookup": "read" } } });
+    run.info.options = json!({ "effects": { &run.info.workload: { "lookup": "read" } } }).into();
     assert_eq!(run.limit("write outage under 2s"), Invalid);
 }
 

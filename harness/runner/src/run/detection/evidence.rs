@@ -8,7 +8,7 @@ use report::checklist::{self, DISK_SPACE, DURABILITY, EXERCISED, WhenUnknown};
 use report::exit_code::Exit;
 use report::numbers::RecoveryOutcome;
 use report::recorded_run::RecordedRun;
-use report::results::{ADAPTER_FILE, Results};
+use report::results::Results;
 use systems::own_load::is_final_check;
 use workloads::checker::{Check, Omission, Verdict};
 use workloads::history::EventKind;
@@ -19,7 +19,6 @@ use crate::failure::{
 };
 use crate::run::combined;
 use crate::run::recorded::Run;
-use crate::run::records::{CHOSEN_SETTINGS, SETTINGS};
 use crate::run::spec::unusual::unusual_options;
 
 /// The [`Evidence`] of a finished `run`. Fails if the run has no results, unless the reason is that its cluster did
@@ -179,18 +178,17 @@ fn inconclusive_checks(results: &Results) -> Vec<InconclusiveCheck> {
 
 fn conditions(run: &Run) -> RunConditions {
     let Run { info, faults, results, .. } = run;
-    let adapter_file = &info.options[ADAPTER_FILE];
+    let system = &info.options.system;
     let begun = faults.iter().filter(|fault| fault.was_injected());
     let kinds = BTreeSet::from_iter(begun.map(|fault| fault.kind.clone()));
     // Earlier releases recorded all settings, or only those that were given.
-    let recorded =
-        [&adapter_file[CHOSEN_SETTINGS], &adapter_file[SETTINGS], &info.options[SETTINGS]];
-    let settings = recorded.into_iter().find_map(|it| it.as_str()).unwrap_or_default();
+    let recorded = [&system.chosen_settings, &system.settings, &info.options.settings];
+    let settings = recorded.into_iter().find_map(Option::as_deref).unwrap_or_default();
     let settings = settings.split(',').map(str::trim).filter(|setting| !setting.is_empty());
     let options = run.spec().map(unusual_options).unwrap_or_default();
     let operations = results.iter().flat_map(|results| &results.operations);
     RunConditions {
-        system: adapter_file["name"].as_str().unwrap_or(&info.system).to_owned(),
+        system: system.name.as_ref().unwrap_or(&info.system).clone(),
         nodes: Some(info.nodes),
         had: FaultsAndSettings {
             faults: kinds.iter().filter_map(|kind| FaultClass::of(kind)).collect(),

@@ -21,7 +21,7 @@ pub(super) fn failures(invalid: &[&Check], part: &Part, run: &RecordedRun) -> Ve
     let mut checks = Vec::from_iter(invalid.iter().copied().cloned());
     // Earlier releases stored the results of the checkers without naming their anomalies.
     if checks.iter().any(|check| check.named_in.is_none()) {
-        let effects = RunEffects::of_run(&run.info);
+        let effects = &run.info.options.effects;
         let (effects, faults, facts) = (effects.of(part.workload.name), &run.faults, &run.facts);
         checks =
             anomalies::name(checks, History { part, events, effects, faults, facts, limit: None });

@@ -28,7 +28,7 @@ pub(in crate::run) fn untested(
     let completions = times(false);
     let before = |times: &[u64], end: u64| times.partition_point(|&time| time < end);
     let reason = |fault: &FaultRecord| {
-        let start = fault.installed_time?;
+        let start = fault.in_force()?.start;
         let end = fault.healed_time.unwrap_or(u64::MAX).max(start);
         if Duration::from_nanos(start) >= time_limit {
             return Some("it began after the time limit".to_owned());

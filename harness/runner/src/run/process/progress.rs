@@ -6,7 +6,7 @@ use platform::output;
 use record::refusal;
 use report::live::{LiveLine, LiveMode, LiveNumbers};
 use report::metrics::Percentile;
-use report::results::{ADAPTER_FILE, REMARKS, RunInfo};
+use report::results::RunInfo;
 use workloads::history::{Event, EventKind, Process};
 
 /// The state of a run in progress.
@@ -60,8 +60,7 @@ impl ProgressPrinter {
         if let Some(services) = info.services_text() {
             output::note(&format!("services {services}"));
         }
-        let remarks = info.options[ADAPTER_FILE][REMARKS].as_array().into_iter().flatten();
-        for remark in remarks.filter_map(|remark| remark.as_str()) {
+        for remark in &info.options.system.remarks {
             output::note(&format!("note: {}", output::one_line(remark)));
         }
         output::note(&info.platform);

@@ -10,11 +10,6 @@ pub mod recorded_variables;
 pub mod run_files;
 pub mod run_folder;
 
-/// The entry of [`report::results::ADAPTER_FILE`] with the settings of a run that have several values,
-/// defaults included.
-pub const CHOSEN_SETTINGS: &str = "chosen_settings";
-/// The option with the settings that were given, and the entry in which version 0.4.0 recorded all.
-pub const SETTINGS: &str = "settings";
 /// The folder of a simulated run with the files that it has read from the machine.
 pub const KEPT_FILES: &str = "world-files";
 /// The folder in which several runs share those files.

@@ -9,7 +9,8 @@ use std::process::Command;
 
 use images::{Container, Source};
 use platform::output;
-use report::results::{ADAPTER_FILE, RunInfo};
+use report::results::RunInfo;
+use report::run_options::SystemFacts;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -18,21 +19,17 @@ use crate::run::World;
 use crate::run::command_line;
 use crate::usage::BadUsage;
 
-/// The key in the facts about the adapter file.
-const IMAGES: &str = "images";
-
 /// Adds the digests of the loaded images to the facts about the adapter file, and to the notes.
-pub(in crate::run) fn record(adapter_file: &mut Value, notes: &mut Vec<String>) {
+pub(in crate::run) fn record(system: &mut SystemFacts, notes: &mut Vec<String>) {
     for image in images::loaded() {
-        adapter_file[IMAGES][image.source().to_string()] = image.digest().into();
+        system.images.insert(image.source().to_string(), image.digest().to_owned());
         notes.push(format!("the image {} is {}", image.source(), image.digest()));
     }
 }
 
 /// The source and the digest of each image of a run.
 pub fn of_run(info: &RunInfo) -> impl Iterator<Item = (&str, &str)> {
-    let all = info.options[ADAPTER_FILE][IMAGES].as_object().into_iter().flatten();
-    all.filter_map(|(source, digest)| Some((source.as_str(), digest.as_str()?)))
+    info.options.system.images.iter().map(|(source, digest)| (source.as_str(), digest.as_str()))
 }
 
 /// Gives all later runs of this process the images of a recorded one.
@@ -101,7 +98,7 @@ fn command_in(
     let folder = run.canonicalize()?;
     let mut container = Container::new(&image, Some(&recorded.user))?;
     container.allows_namespaces = true;
-    let adapter = info.options["adapter"].as_str().map(Path::new);
+    let adapter = info.options.adapter.as_deref();
     let adapter = adapter.filter(|adapter| adapter.is_file() && image.find(adapter).is_none());
     let cache = images::cache_folder();
     for shared in

@@ -3,12 +3,11 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use report::results::ADAPTER_FILE;
+use report::run_options::RunOptions;
 use serde_json::Value;
 
 use super::MachinePaths;
 use crate::run::records::run_folder::CREATED;
-use crate::run::records::{CHOSEN_SETTINGS, SETTINGS};
 
 pub(super) fn read(folder: &Path) -> MachinePaths {
     let json = |name: &str| -> Value {
@@ -18,10 +17,10 @@ pub(super) fn read(folder: &Path) -> MachinePaths {
     let mut paths = MachinePaths::default();
     // Version 0.4.0 recorded all settings, also the constant ones.
     let mut settings = BTreeSet::new();
-    let options = &json("run.json")["options"];
-    paths.add_options(options);
-    if options[ADAPTER_FILE][CHOSEN_SETTINGS].is_null() {
-        let lists = [&options[ADAPTER_FILE][SETTINGS], &options[SETTINGS]].map(Value::as_str);
+    let options = RunOptions::from(json("run.json")["options"].take());
+    paths.add_options(options.all());
+    if options.system.chosen_settings.is_none() {
+        let lists = [&options.system.settings, &options.settings];
         settings
             .extend(lists.into_iter().flatten().flat_map(|it| it.split(',')).map(str::to_owned));
     }
@@ -32,7 +31,7 @@ pub(super) fn read(folder: &Path) -> MachinePaths {
             let adapter_files = BTreeSet::from_iter(of_cases.chain(record["adapter"].as_str()));
             adapter_files.into_iter().for_each(|file| paths.add_adapter_file(file.as_ref()));
             let runs = items(&record["campaign"]["journal"]["runs"]);
-            let had = runs.flat_map(|run| texts(&run["evidence"]["conditions"]["had"][SETTINGS]));
+            let had = runs.flat_map(|run| texts(&run["evidence"]["conditions"]["had"]["settings"]));
             settings.extend(had.filter(|it| !it.starts_with("--")).map(str::to_owned));
         }
     }
