@@ -9,14 +9,12 @@ use anyhow::{Context, anyhow};
 use record::output::one_line;
 use report::exit_code::{Exit, Tally};
 use report::stdout;
-use serde_json::Value;
 use workloads::checker::{Verdict, checker};
 use workloads::plural::format_count;
 
 use crate::args::CheckArgs;
 use crate::history::read_text;
 use crate::manifest_rows::{Row, rows};
-use crate::spending::STOPPED;
 
 /// The expected verdict from tools that only search for anomalies, and do not prove that there is none.
 const NOT_FOUND: &str = "no-anomaly-found";
@@ -27,6 +25,7 @@ struct Answer {
     /// None without a verdict; `reason` then has the cause.
     verdict: Option<Verdict>,
     reason: String,
+    was_stopped: bool,
     contradiction: bool,
     /// Whether the evidence proves the verdict.
     is_proved: bool,
@@ -121,6 +120,7 @@ fn ask(args: &CheckArgs, file: &Path, row: &Row) -> anyhow::Result<Answer> {
     Ok(Answer {
         verdict: report.verdict,
         reason,
+        was_stopped: record::stop::is_requested(),
         contradiction: report.contradiction.is_some(),
         is_proved: report.proved == Some(true),
         seconds: report.spent.seconds,
@@ -161,7 +161,7 @@ fn agreement(said: &str, answer: &Answer) -> anyhow::Result<Agreement> {
         other => return Err(anyhow!("unknown verdict {other:?} in the manifest")),
     };
     Ok(match verdict {
-        Verdict::Unknown if answer.reason.contains(STOPPED) => Agreement::Undecided,
+        Verdict::Unknown if answer.was_stopped => Agreement::Undecided,
         verdict if expected.contains(&verdict) => Agreement::Agrees,
         Verdict::Unknown => Agreement::Undecided,
         Verdict::Valid | Verdict::Invalid => Agreement::Disagrees,
@@ -253,12 +253,12 @@ mod tests {
 
     #[test]
     fn a_row_that_was_stopped_agrees_with_nothing() {
-        let unknown = |reason: &str| Answer {
+        let unknown = |was_stopped| Answer {
             verdict: Some(Verdict::Unknown),
-            reason: reason.to_owned(),
+            was_stopped,
             ..Answer::default()
         };
-        assert!(agreement(NOT_FOUND, &unknown("the time budget")).unwrap() == Agreement::Agrees);
-        assert!(agreement(NOT_FOUND, &unknown(STOPPED)).unwrap() == Agreement::Undecided);
+        assert!(agreement(NOT_FOUND, &unknown(false)).unwrap() == Agreement::Agrees);
+        assert!(agreement(NOT_FOUND, &unknown(true)).unwrap() == Agreement::Undecided);
     }
 }

@@ -5,11 +5,10 @@ use std::path::Path;
 
 use anyhow::Context;
 use record::ReadMode;
-use report::combined::{Clients, PARTS, RecordedPart};
+use report::combined::Clients;
 use report::recorded_run;
 use report::results::RunInfo;
 use report::run_options::RunOptions;
-use serde::Deserialize;
 use workloads::checker::{Budget, Check, CheckOptions, CheckerInfo, Verdict};
 use workloads::history::{Event, Operation, operations};
 use workloads::registry::{checker, checkers};

@@ -9,8 +9,7 @@ use workloads::checker::{Check, CounterexampleOperation, Verdict, kinds};
 use workloads::history::Event;
 
 use crate::assertions::Assertions;
-use crate::checklist::{ASSERTIONS, CONTROL, CONTROL_FILE};
-use crate::effects::RunEffects;
+use crate::checklist::{ASSERTIONS, CONTROL_FILE};
 use crate::exit_code::{Exit, Tally};
 use crate::metrics::script_fields::ScriptFields;
 use crate::metrics::{Measurement, Metrics, Recording, Scope};

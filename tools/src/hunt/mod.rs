@@ -216,7 +216,7 @@ fn repeat(spec: &BenchmarkSpec, measurements: &mut [Measurement<'_>]) -> anyhow:
             run.remove();
         }
         measurement.repeated += 1;
-        tally.add_many(if run.results.is_some() { Exit::Valid } else { Exit::HarnessFailure }, 1);
+        tally.add_many(if run.results().is_some() { Exit::Valid } else { Exit::HarnessFailure }, 1);
         Ok(())
     };
     let deadline = Some(Instant::now() + REPEATING_MAX);

@@ -38,7 +38,7 @@ pub(crate) fn record(
     ended: &EndedJob,
     cpu: Duration,
 ) -> anyhow::Result<()> {
-    let Some(run) = ended.run.folder.as_ref().filter(|_| ended.run.results.is_some()) else {
+    let Some(run) = ended.run.folder.as_ref().filter(|_| ended.run.results().is_some()) else {
         return Ok(());
     };
     let mut bugs = BTreeSet::new();

@@ -138,7 +138,11 @@ mod tests {
                 "seed": number, "rate": 250, "new_option": number, "scenario": "s.toml",
                 "description": { "version": number }, "step": vec!["kill"; number as usize],
             });
-            let run = RunInfo { world: world.to_owned(), options, ..report::fixtures::run(&[]) };
+            let run = RunInfo {
+                world: world.to_owned(),
+                options: options.into(),
+                ..report::fixtures::run(&[])
+            };
             let mut inputs = Inputs::default();
             inputs.add(&of_run(&run, &[format!("{number}s")]));
             inputs

@@ -5,6 +5,7 @@ use platform::output;
 use report::checklist::{self, CONTROL, RATE_PROBE};
 use report::exit_code::{Exit, Tally};
 use runner::failure::InconclusiveKind;
+use runner::failure::{RECOVERY, START, Signature};
 use runner::run::prepare::resolved::ResolvedRun;
 use runner::run::spec::random_seed;
 use runner::run::{Finished, RunSpec, tally_of};
@@ -15,13 +16,14 @@ use super::child_runs::ChildRuns;
 use super::pool::ChildRun;
 use super::{controls, rate_probe};
 
-/// Part of the summary of an earlier run whose cluster did not start. If the main run does not start either,
-/// the command ends as any run whose cluster does not start.
-const NOT_STARTED: &str = "failed the check `start`";
-
 /// Executes the preceding runs, and gives `run` their checks and its rate. Returns false if the user stopped them. Must
 /// be called while the process has one thread.
 pub fn execute_earlier_runs(run: &mut ResolvedRun) -> anyhow::Result<bool> {
+    execute(run, &mut Vec::new())
+}
+
+/// Like [`execute_earlier_runs`], and adds the failures of those runs to `failures`.
+fn execute(run: &mut ResolvedRun, failures: &mut Vec<Signature>) -> anyhow::Result<bool> {
     let needs_rate = run.spec.lacks_rate && run.adapter.is_some();
     let needs_control = run.needs_control() && run.checklist().waiver_of(CONTROL).is_none();
     // A traced run has no verdict that a control could support.
@@ -34,6 +36,7 @@ pub fn execute_earlier_runs(run: &mut ResolvedRun) -> anyhow::Result<bool> {
         run.spec.rate = rate_probe::choose_rate(run, &probe);
         command_line::add_rate(run.spec.rate);
         let summary = "the run that measured the rate had no failure".to_owned();
+        failures.extend(probe.evidence().failures);
         let valid = Check::new(RATE_PROBE, Verdict::Valid, summary);
         checks.push(check_of(&probe, "the run without faults that measured the rate", valid));
     }
@@ -49,6 +52,7 @@ pub fn execute_earlier_runs(run: &mut ResolvedRun) -> anyhow::Result<bool> {
                 let observed = child.control_result();
                 let has_results = child.results().is_some();
                 let child_has_failed = !child.evidence().failures.is_empty();
+                failures.extend(child.evidence().failures);
                 let check = check_of(&child, "the negative control", observed.check());
                 let is_last = !has_results || child_has_failed;
                 last = Some(check);
@@ -68,17 +72,19 @@ pub fn execute_earlier_runs(run: &mut ResolvedRun) -> anyhow::Result<bool> {
 /// Executes the preceding runs, and then `run` in this process. A failure of a preceding run counts even if the main
 /// run is stopped or does not start.
 pub fn and_main_run(mut run: ResolvedRun) -> anyhow::Result<(Option<Finished>, Tally)> {
-    let goes_on = execute_earlier_runs(&mut run)?;
+    let mut failures = Vec::new();
+    let goes_on = execute(&mut run, &mut failures)?;
     let checks = run.earlier_checks.clone();
+    // If no cluster has started, the command ends as any run whose cluster does not start.
     let has_failed_later =
-        |check: &Check| check.verdict == Verdict::Invalid && !check.summary.contains(NOT_STARTED);
+        failures.iter().any(|it| ![START, RECOVERY].contains(&it.check.as_str()));
     match if goes_on { start::run(run) } else { Ok(None) } {
         Ok(Some(finished)) => {
             let tally = tally_of(Some(&finished));
             return Ok((Some(finished), tally));
         }
         Ok(None) => {}
-        Err(error) if checks.iter().any(has_failed_later) => {
+        Err(error) if has_failed_later => {
             output::note(&format!("error: {error:#}"));
         }
         Err(error) => return Err(error),

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 
 use record::ReadMode;
 use report::combined::Clients;
-use report::effects::RunEffects;
 use report::recorded_run::RecordedRun;
 use report::results::RunFacts;
 use workloads::checker::{Budget, Check, Verdict};

@@ -158,7 +158,7 @@ mod tests {
         let names = |system| {
             let run = RunInfo {
                 system: String::from(system),
-                options: options.clone(),
+                options: options.clone().into(),
                 ..crate::fixtures::run(&[])
             };
             let shown = options_of(&run);
@@ -167,7 +167,8 @@ mod tests {
         assert_eq!(names("store"), ["nodes", "fsync", "shards", "seed"]);
         assert_eq!(names("postgres"), ["nodes", "fsync", "seed"]);
         assert_eq!(names("etcd"), ["nodes", "seed"]);
-        let mut described = RunInfo { options: options.clone(), ..crate::fixtures::run(&[]) };
+        let mut described =
+            RunInfo { options: options.clone().into(), ..crate::fixtures::run(&[]) };
         described.options.system.ignores = Some(vec!["shards".to_owned()]);
         assert_eq!(
             Vec::from_iter(options_of(&described).as_object().unwrap().keys()),
@@ -181,7 +182,7 @@ mod tests {
             "full_log": false, "leak_clock": false, "branch": [], "observe": null, "halt": "1s",
             "step": [], "faults": ["kill"],
         });
-        let run = RunInfo { options, ..crate::fixtures::run(&[]) };
+        let run = RunInfo { options: options.into(), ..crate::fixtures::run(&[]) };
         assert_eq!(options_of(&run), serde_json::json!({ "faults": ["kill"], "seed": 42 }));
     }
 }

@@ -12,8 +12,6 @@ use workloads::history::{Event, EventKind};
 use super::load_record::overlap;
 use super::outages::first_start;
 use super::{LoadRecord, Recording};
-use crate::combined::PARTS;
-use crate::effects::RunEffects;
 use crate::operations::{TimedOperation, pair_events};
 use crate::results::RunInfo;
 

@@ -116,8 +116,11 @@ impl Failure {
         check.anomalies.truncate(1);
         check.counterexamples.truncate(1);
         let of_operations = CounterexampleOperation::span(check.example_operations());
-        let span = of_operations.map(|(from, to)| from..to).or_else(|| check.span.clone());
-        let span = span.map_or(Span::UNKNOWN, Span::Exact);
+        let span = match (of_operations, check.span.clone()) {
+            (Some((from, to)), _) => Span::Exact(from..to),
+            (None, Some(outage)) if is_limit(&check.name) => Span::Exact(outage),
+            (None, found) => found.map_or(Span::UNKNOWN, Span::Within),
+        };
         let mut failure = Failure { check, span, ..Failure::new(signature, None, String::new()) };
         failure.node =
             failure.wrong_operation().and_then(|wrong| wrong.node.clone()?.try_into().ok());

@@ -2,9 +2,9 @@
 
 use record::NodeId;
 use report::disk_losses::{LostFile, lost_files};
-use report::recorded_run::RecordedRun;
 use report::trace::{Row, RowKind};
 use report::words::format_time;
+use runner::run::Run;
 use tracer::events::{Event, Observed};
 
 /// Maximum number of lost files to list.
@@ -12,14 +12,16 @@ const FILES_MAX: usize = 8;
 
 /// A row for each file that lost data before the time `violation`. Files that a node named in its failure come first,
 /// and then the latest losses.
-pub(super) fn losses(run: &RecordedRun, observed: &Observed, violation: Option<u64>) -> Vec<Row> {
+pub(super) fn losses(run: &Run, observed: &Observed, violation: Option<u64>) -> Vec<Row> {
     let began = |file: &LostFile| {
         let fault = run.faults.iter().find(|fault| fault.index == file.fault)?;
         Some(fault.in_force()?.start).filter(|_| fault.had_begun_by(violation.unwrap_or(u64::MAX)))
     };
     let is_named = |file: &LostFile| {
-        let mut findings = run.facts.node_findings.iter();
-        findings.any(|finding| finding.starts_with(&file.node) && finding.contains(&file.path))
+        run.node_failures().iter().any(|failure| {
+            failure.node.is_some_and(|node| node.to_string() == file.node)
+                && failure.sentence().contains(&file.path)
+        })
     };
     let files = lost_files(&run.faults);
     let mut files: Vec<_> = files.iter().filter_map(|file| Some((began(file)?, file))).collect();

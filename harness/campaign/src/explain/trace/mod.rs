@@ -86,7 +86,7 @@ pub(crate) fn replay_and_trace(
             let (_, observed) = records(replay).ok()?;
             Some(ReplayWithoutLastFault { outcome: outcome.to_string(), observed })
         });
-        Ok(panels::trace(run, &shown::failures(&whole), &observed, without.as_ref(), moments))
+        Ok(panels::trace(&whole, run, &observed, without.as_ref(), moments))
     });
     own_files::delete_recorded_files(&work)?;
     trace.transpose()

@@ -9,6 +9,8 @@ use report::log_text::log_text;
 use report::recorded_run::RecordedRun;
 use report::trace::{Panel, Row, RowKind, Strike, Trace};
 use report::words::{self, format_time};
+use runner::run::Run;
+use runner::run::story::shown;
 use tracer::events::{Call, Event, Kind, Message, Observed};
 use tracer::functions;
 use workloads::checker::CounterexampleOperation;
@@ -254,14 +256,15 @@ fn calls(observed: &Observed) -> Vec<Row> {
     first.filter_map(|call| call_row(call, &names)).take(CALLS_MAX).collect()
 }
 
-/// The trace of a run.
+/// The trace of the `whole` run, whose history is in `run`.
 pub(super) fn trace(
+    whole: &Run,
     run: &RecordedRun,
-    failures: &[ShownFailure],
     observed: &Observed,
     without: Option<&ReplayWithoutLastFault>,
     asked: &[Moment],
 ) -> Trace {
+    let failures = &shown::failures(whole);
     let events: Vec<_> = observed.events.iter().filter_map(row).collect();
     let messages: Vec<_> = observed.messages.iter().filter_map(message_row).collect();
     let faults = Vec::from_iter(run.faults.iter().flat_map(|fault| fault_rows(fault, observed)));
@@ -300,7 +303,7 @@ pub(super) fn trace(
     Trace {
         nodes: run.info.nodes,
         strikes: triggered,
-        losses: losses(run, observed, first_sign),
+        losses: losses(whole, observed, first_sign),
         panels: moments
             .into_iter()
             .map(|moment| {

@@ -60,7 +60,7 @@ impl FailureContext {
         usual: &UsualLines,
     ) -> FailureContext {
         let (folder, failure) = (story.run.folder(), story.failure);
-        let end = if story.act.is_some() { story.moment } else { run.facts.end };
+        let end = if story.moment == u64::MAX { run.facts.end } else { story.moment };
         let kinds = node_log::kinds(folder, &run.facts, end);
         let targets = story.faults.last().into_iter().flat_map(|fault| &fault.targets);
         let concerned: Vec<String> =
@@ -76,7 +76,7 @@ impl FailureContext {
         let node = concerned.first().filter(|_| failure.node.is_some() || !has_services);
         let last = node.and_then(|node| {
             (at_failure(story).or_else(|| last_lines(&kinds, node)))
-                .or_else(|| story.act.is_none().then(|| end_of_log(folder, node))?)
+                .or_else(|| (story.moment == u64::MAX).then(|| end_of_log(folder, node))?)
         });
         let further = match has_services {
             true => service_clues::unusual_lines(story, &node_log::of_run(folder, &run.facts), end),

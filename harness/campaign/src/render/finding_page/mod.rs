@@ -410,16 +410,10 @@ impl BugReport<'_> {
     /// A sentence about the finding's trigger, which is shown above the list of faults.
     fn needs(&self) -> String {
         let trigger = self.finding.describe_trigger().unwrap_or_default();
-        format!(
-            "It {}{trigger}.",
-            if self.finding.required_faults_and_settings().is_some()
-                || trigger.starts_with("occurred")
-            {
-                ""
-            } else {
-                "was "
-            }
-        )
+        let has_verb = self.finding.required_faults_and_settings().is_some()
+            || self.finding.signature().check == START
+                && !self.finding.common_settings().is_empty();
+        format!("It {}{trigger}.", if has_verb { "" } else { "was " })
     }
 
     /// Warnings at the top of the page: the finding is accepted, suspected, or was found under overload.

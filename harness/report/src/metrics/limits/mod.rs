@@ -15,8 +15,6 @@ use super::{Pacing, Percentile, Phase, Scope};
 use crate::results::RunInfo;
 use crate::words;
 
-const NOT_MEASURED: &str = "not measured";
-
 /// A limit on one metric of a run. It is parsed from a sentence such as `quiet p99 under 50ms`.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Limit {
@@ -67,16 +65,19 @@ struct Judgement {
     reason: Option<String>,
     /// The outage that has missed the limit.
     span: Option<Range<u64>>,
+    has_samples: bool,
 }
 
 impl Judgement {
     fn without_samples(reason: impl Into<String>) -> Judgement {
-        let summary = NOT_MEASURED.to_owned();
-        Judgement { verdict: Verdict::Unknown, summary, reason: Some(reason.into()), span: None }
-    }
-
-    fn has_samples(&self) -> bool {
-        self.summary != NOT_MEASURED
+        let summary = "not measured".to_owned();
+        Judgement {
+            verdict: Verdict::Unknown,
+            summary,
+            reason: Some(reason.into()),
+            span: None,
+            has_samples: false,
+        }
     }
 }
 
@@ -236,7 +237,7 @@ impl Measurement<'_> {
             let name = format!("limit {text}");
             if checks.iter().all(|check| check.name != name) {
                 let limit = text.parse().map(|limit| Limit { is_general, ..limit });
-                let Judgement { verdict, summary, reason, span } = match limit {
+                let Judgement { verdict, summary, reason, span, .. } = match limit {
                     Ok(limit) => limit.judge(self).unless_in_doubt(&limit, &alternatives),
                     Err(error) => Judgement::without_samples(error),
                 };
@@ -298,7 +299,7 @@ fn of_operations(
             notes => notes.join("; "),
         }
     });
-    Judgement { verdict, summary, reason, span: None }
+    Judgement { verdict, summary, reason, span: None, has_samples: true }
 }
 
 fn of_cost(measurement: &Measurement<'_>, cost: Cost, period: Period, bound: f64) -> Judgement {
@@ -337,7 +338,7 @@ fn of_cost(measurement: &Measurement<'_>, cost: Cost, period: Period, bound: f64
         true => (Verdict::Valid, None),
         false => (Verdict::Invalid, None),
     };
-    Judgement { verdict, summary, reason: reason.map(str::to_owned), span: None }
+    Judgement { verdict, summary, reason: reason.map(str::to_owned), span: None, has_samples: true }
 }
 
 struct PlacedOutage {
@@ -384,5 +385,11 @@ fn of_outages(
         count => format!(", the worst of {count} faults"),
     };
     let span = (verdict == Verdict::Invalid).then(|| outage.start..outage.start + outage.time);
-    Judgement { verdict, summary: format!("{outage} {place}{among}"), reason, span }
+    Judgement {
+        verdict,
+        summary: format!("{outage} {place}{among}"),
+        reason,
+        span,
+        has_samples: true,
+    }
 }

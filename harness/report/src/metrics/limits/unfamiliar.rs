@@ -47,7 +47,7 @@ impl Judgement {
         // A limit on writes tells that its author has some, so an alternative without any is none.
         let differs = |it: &&Alternative<'_>| {
             let other = limit.judge(&it.measurement);
-            other.verdict != self.verdict && other.has_samples()
+            other.verdict != self.verdict && other.has_samples
         };
         let Some(Alternative { reads, .. }) = alternatives.iter().find(differs) else {
             return self;

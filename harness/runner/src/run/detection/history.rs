@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use check::anomalies::{self, History};
 use check::promise::Part;
 use check::visibility::real_time_property;
-use report::effects::RunEffects;
 use report::recorded_run::RecordedRun;
 use workloads::checker::evidence::{self, Evidence, Outcome};
 use workloads::checker::{Anomaly, Check, CheckOptions, kinds};

@@ -103,8 +103,9 @@ impl ResolvedRun {
         let Some(folders) = &spec.search_path else { return ResolvedRun::resolve(spec) };
         search_path::apply(folders, spec.world);
         let has_folders = !folders.is_empty();
+        let lacks_adapter_file = spec.adapter.as_ref().is_some_and(|file| !file.exists());
         ResolvedRun::resolve(spec).map_err(|BadUsage(mut message)| {
-            if message.starts_with("cannot read the adapter") {
+            if lacks_adapter_file {
                 message +=
                     "\nhint: --adapter FILE gives the new path of an adapter file that has moved";
             } else if has_folders && (message.contains("PATH") || message.contains("No such file"))

@@ -12,7 +12,6 @@ use platform::output;
 use report::results::RunInfo;
 use report::run_options::SystemFacts;
 use serde::Deserialize;
-use serde_json::Value;
 
 use crate::host::{HARNESS, HARNESS_VARIABLE, HarnessImage, own_image};
 use crate::run::World;

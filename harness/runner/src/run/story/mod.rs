@@ -108,7 +108,9 @@ impl<'a> Story<'a> {
             ([], _) => " before any fault".to_owned(),
             (_, [kind]) if signature.is_stale_read() => self.phrase("during", kind, &active),
             ([kind], [_]) if is_of_act => self.phrase("during", kind, &active),
-            ([kind], _) if self.act.is_some() || matches!(self.failure.kind, Kind::NoRecovery) => {
+            ([kind], _)
+                if self.moment != u64::MAX || matches!(self.failure.kind, Kind::NoRecovery) =>
+            {
                 self.phrase("after", kind, &self.faults)
             }
             (all, _) => format!(", {}", title::seen_with(all)),

@@ -75,9 +75,9 @@ impl<'a> Story<'a> {
         let mut notes = Vec::new();
         let count = |count: usize, noun| words::format_count(count as u64, noun);
         if steps.other_requests > 0 {
-            let when = match self.act {
-                Some(_) => format!("Until {}", format_time(self.moment)),
-                None => "During the run".to_owned(),
+            let when = match self.moment {
+                u64::MAX => "During the run".to_owned(),
+                moment => format!("Until {}", format_time(moment)),
             };
             let others = count(steps.other_requests, "other request");
             notes.push(format!("{when}, the clients also sent {others}, which may matter too."));

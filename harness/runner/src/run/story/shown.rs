@@ -20,7 +20,7 @@ impl Story<'_> {
         let ends = self.faults.iter().map(|it| it.healed_time.unwrap_or(self.time_of(it)));
         let is_recovery = matches!(self.failure.kind, Kind::NoRecovery);
         FailureTimes {
-            shown: self.act.as_ref().map(|act| act.end),
+            shown: (self.moment != u64::MAX).then_some(self.moment),
             last_fault: ends.max().filter(|_| is_recovery),
         }
     }

@@ -131,6 +131,7 @@ impl Compared {
                 .find(|(node, state)| node != new_node && state.revision == new_state.revision);
             match other.and_then(|other| compare(&vec![other.clone(), new.clone()])) {
                 Some(mut check) if check.verdict == Verdict::Invalid => {
+                    check.span = Some(0..now.as_nanos() as u64);
                     check.summary +=
                         &format!(" (seen at {})", words::format_time(now.as_nanos() as u64));
                     self.difference.get_or_insert(check);
