@@ -1,12 +1,12 @@
 //! Finds the first violation of linearizability. The checker's counterexample is the simplest that it
 //! has met, and may be much later. Every prefix of a linearizable history is linearizable, so a bisection
-//! finds the shortest prefix that is not.
+//! finds the shortest prefix that is not. The same holds for the guarantees of sessions.
 
 use report::operations::pair_events;
-use workloads::checker::{Budget, Counterexample};
+use workloads::checker::{Anomaly, Budget, Check, Counterexample, Verdict};
 use workloads::history::{Event, EventKind};
 
-use super::History;
+use super::{History, examples};
 use crate::checker::LINEARIZABLE;
 use crate::promise::{self, Promise};
 
@@ -27,6 +27,21 @@ pub(super) fn violation_within(
     let budget = history.step_budget();
     let example = in_prefix(history, events, count, &budget)?;
     Some(bisect(history, events, example, &budget))
+}
+
+/// The earliest anomaly of the invalid `check`, whose property holds for every prefix of a valid history.
+pub(super) fn anomaly(history: History<'_>, check: &Check) -> Option<Anomaly> {
+    let History { part, events, .. } = history;
+    let budget = history.step_budget();
+    let first = |check: &Check| examples::of_checker(check).into_iter().min_by_key(Anomaly::moment);
+    let earlier = |known: &Anomaly| {
+        let count = events.iter().take_while(|event| Some(event.time) < known.moment()).count();
+        let checks = promise::checks(part.workload, part.promise, &prefix(events, count), &budget);
+        let again =
+            checks.iter().find(|it| it.name == check.name && it.verdict == Verdict::Invalid);
+        first(again?).filter(|it| it.moment() < known.moment())
+    };
+    std::iter::successors(first(check), earlier).last()
 }
 
 /// The earliest counterexample in `events`, given some `example` with the length of its prefix.

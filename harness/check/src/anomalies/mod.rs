@@ -324,7 +324,7 @@ fn earliest_of(check: &Check, history: History<'_>, kind: &str) -> Option<Anomal
     {
         return Some(examples::of_counterexample(kind, &example));
     }
-    let earliest = examples::of_checker(check).into_iter().min_by_key(Anomaly::moment)?;
+    let earliest = earliest::anomaly(history, check)?;
     let wrong = match earliest.wrong.is_empty() {
         true => Vec::from_iter(examples::last_to_end(&earliest.operations)),
         false => earliest.wrong.clone(),

@@ -151,6 +151,20 @@ fn the_example_of_an_impossible_result_is_the_earliest() {
 }
 
 #[test]
+fn a_session_is_dated_by_its_first_violation_and_not_by_a_stale_read_that_it_allows() {
+    let allowed = "n1 write 1; n1 write 2; n2 read null 1; n2 read null 2";
+    let wrong = "n1 write 3; n1 write 4; n1 read null 2; n1 write 5; n1 read null 4";
+    let session = part("session", ReadMode::Linearizable);
+    let all =
+        anomalies(session, &format!("{allowed}; {wrong}"), "n1 read null 5; n2 read null 5", &[]);
+    let (_, found) = &all[0];
+    assert_eq!(
+        (found.kind.as_str(), found.moment()),
+        ("stale-read", Some(6 * SECOND + SECOND / 2))
+    );
+}
+
+#[test]
 fn an_earlier_violation_without_a_name_is_shown_too() {
     let before = "n1 write 1; n1 write 2; n2 read null 1; n1 write 3; n1 cas [7,8]";
     let all = anomalies(register(), before, "n1 read null 8", &[]);
