@@ -120,7 +120,10 @@ impl TestFolder {
     /// Compares the story of each failure so far with the records of its run.
     #[track_caller]
     fn audit_stories(&self) {
-        for run in self.runs().iter().flat_map(|folder| runner::run::Run::read(folder)) {
+        for run in runner::run::records::find_runs::find_runs(&self.path().join("results"))
+            .iter()
+            .flat_map(|folder| runner::run::Run::read(folder))
+        {
             assert_eq!(runner::run::story::audit::of_run(&run), [""; 0], "{}", run.info.run);
         }
     }

@@ -54,10 +54,8 @@ impl Distribution {
 }
 
 impl CaseMetrics {
-    /// The metrics of the run in this folder.
-    pub fn read(folder: &Path) -> anyhow::Result<CaseMetrics> {
-        let run = Run::read(folder)?;
-        let run = run.recorded()?;
+    pub fn of(run: &Run) -> anyhow::Result<CaseMetrics> {
+        let (folder, run) = (run.folder(), run.recorded()?);
         Ok(CaseMetrics::of_run(folder, run, &Measurement::of_run(folder, run)))
     }
 

@@ -8,6 +8,8 @@ use report::file_record::{HTML, is_intact, with_checksum};
 use report::files;
 use runner::run::records::own_files;
 
+use runner::run::Run;
+
 use super::record::{FORMAT, Record, SuiteRunRecord};
 use super::regressions::{Changes, RegressionArgs};
 use super::trends::{self, Named};
@@ -35,15 +37,15 @@ impl Record {
     }
 
     /// Adds a run that has ended, and the metrics in its files.
-    pub(super) fn add_run(&mut self, night: &CampaignFolder, run: RunRecord) {
+    pub(super) fn add_run(&mut self, run: RunRecord, recorded: Option<&Run>) {
         let is_judged =
             matches!(run.exit(), Exit::Valid | Exit::Invalid | Exit::Unknown | Exit::NotRecovered);
-        if let Some(folder) = &run.folder
+        if let Some(recorded) = recorded
             && is_judged
             && run.metrics.is_some()
             && !run.repetition
         {
-            match CaseMetrics::read(&night.path.join(folder)) {
+            match CaseMetrics::of(recorded) {
                 Ok(metrics) => self.metrics.entry(run.case.clone()).or_default().add(&metrics),
                 Err(error) => output::note(&format!(
                     "warning: the metrics of a run are missing from the suite's results: {error}"

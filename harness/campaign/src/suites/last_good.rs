@@ -140,7 +140,7 @@ impl LastGood {
                 else {
                     return Ok(turns);
                 };
-                let Some(folder) = run.folder.as_ref().filter(|_| has_passed(&run)) else {
+                if !has_passed(&run) {
                     let command =
                         record::program::portable(&spec.shell_command().unwrap_or_default());
                     run.folder.iter().for_each(|folder| node_data::make_sparse(folder));
@@ -149,8 +149,8 @@ impl LastGood {
                         reason(&run)
                     ));
                     return Ok(turns);
-                };
-                metrics[side] = CaseMetrics::read(folder)?;
+                }
+                metrics[side] = CaseMetrics::of(run.with_results()?)?;
                 run.remove();
             }
             turns.metrics.add(&metrics[0], &metrics[1]);

@@ -93,7 +93,7 @@ impl RunSource for RunningSuite<'_> {
         let outcome = Arc::new(RunOutcome::clone(feedback.outcome));
         let occurrences = Occurrence::all_of(&outcome, &self.record.campaign.accepted);
         super::record::mark_accepted(std::slice::from_mut(&mut run), &occurrences);
-        self.record.add_run(self.night, run);
+        self.record.add_run(run, ended.run.recorded.as_ref());
         Ok(true)
     }
 

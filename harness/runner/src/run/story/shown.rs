@@ -1,5 +1,7 @@
 //! The stories of a run, for its report and for the terminal.
 
+use std::collections::BTreeSet;
+
 use record::NodeId;
 use report::analysis::Judged;
 use report::background::describe_background;
@@ -75,6 +77,9 @@ pub fn summary(run: &Run, judged: &Judged<'_>, report: &str) -> String {
     let colour = terminal::Colour::for_stream(&std::io::stdout());
     let summary = terminal::summary_of(judged, &examples, report, colour);
     let labels = ["found"].into_iter().chain(std::iter::repeat(""));
-    let line = |(label, story): (_, &Story<'_>)| format!("{label:12}{}\n", story.title());
-    summary + &labels.zip(stories.iter().take(FOUND_MAX)).map(line).collect::<String>()
+    // Two checks, or a read and a write, may fail with the same words.
+    let mut seen = BTreeSet::new();
+    let titles = stories.iter().map(Story::title).filter(|title| seen.insert(title.clone()));
+    let line = |(label, title)| format!("{label:12}{title}\n");
+    summary + &labels.zip(titles.take(FOUND_MAX)).map(line).collect::<String>()
 }
