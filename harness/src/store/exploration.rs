@@ -10,7 +10,7 @@ use campaign::scheduling::explorer::Exploration;
 use campaign::scheduling::{CONFIRMATIONS, KEPT_RUNS};
 use planted_bugs::Bug;
 use platform::output;
-use replica_test::{Found, Plan};
+use replica_test::{Found, Plan, Story};
 use runner::failure::{Signature, title};
 use runner::run::command_line::{quoted, with_arguments};
 use runner::run::records::own_files;
@@ -65,15 +65,9 @@ fn outcomes(
         found.measure(1, None);
         failure.guarantee =
             "The invariants of Raft, sessions, leases and watches hold, and the history is linearizable.".to_owned();
+        // The shorter plan may fail at another place.
         failure.summary = found.violation.to_string();
-        let story = found.story();
-        let kinds = Vec::from_iter(story.faults.iter().copied());
-        failure.title = format!("{} in a simulated cluster", output::one_line(&story.title));
-        if !kinds.is_empty() {
-            failure.title += &format!(", {}", title::seen_with(&kinds));
-        }
-        failure.explanation = vec![story.circumstances()];
-        failure.operations = story.lines;
+        add_story(&mut failure, found.story());
         outcome.plan = found.plan.to_toml();
         outcome.portable_command = portable_command::with_file("replay", &outcome.plan);
         let purpose = RunPurpose::Repetition { of: outcome.id, stops_early: false };
@@ -94,6 +88,19 @@ fn outcomes(
     [vec![outcome], repetitions].concat()
 }
 
+/// Gives `failure` its title, its moment and its events. The story is empty if the plan did not fail again.
+fn add_story(failure: &mut RunFailure, story: Story) {
+    if story == Story::default() {
+        return;
+    }
+    failure.title = format!("{} in a simulated cluster", output::one_line(&story.title));
+    if !story.faults.is_empty() {
+        failure.title += &format!(", {}", title::seen_with(&Vec::from_iter(story.faults.clone())));
+    }
+    failure.explanation = vec![story.circumstances()];
+    failure.operations = story.lines;
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -108,6 +115,17 @@ mod tests {
             second[0].command.starts_with("# the fault plan could not be saved: "),
             "{second:?}"
         );
+    }
+
+    #[test]
+    fn a_story_gives_the_title_and_the_moment() {
+        let mut failure = RunFailure::default();
+        add_story(&mut failure, Story::default());
+        assert_eq!(failure.title, "");
+        let (title, faults) = ("No start of n2".to_owned(), ["kill"].into());
+        add_story(&mut failure, Story { title, moment: 1_500_000, faults, lines: Vec::new() });
+        assert_eq!(failure.title, "No start of n2 in a simulated cluster, seen with a kill");
+        assert_eq!(failure.explanation, ["The failure showed at 1.5000 s."]);
     }
 
     #[test]
