@@ -134,9 +134,9 @@ pub(crate) struct BehindRead<'a> {
     /// For a register: the start of the last operation through another node that saw a missed write
     /// before `read` ended. The node that acknowledged the write counts only while `read` was open.
     pub(crate) seen_elsewhere_at: Option<u64>,
-    /// For a register: whether the next value came from a write that was open before `read` ended and stalled,
-    /// while no other write was acknowledged promptly.
-    pub(crate) is_replaced_by_stalled: bool,
+    /// For a register: whether the next value came from a write that was open before `read` ended and never
+    /// got an answer, while no other write was acknowledged.
+    pub(crate) is_replaced_unanswered: bool,
 }
 
 impl<'a> BehindRead<'a> {
@@ -149,7 +149,7 @@ impl<'a> BehindRead<'a> {
             arrives_later: false,
             shown_by_node_at: None,
             seen_elsewhere_at: None,
-            is_replaced_by_stalled: false,
+            is_replaced_unanswered: false,
         }
     }
 }

@@ -4,7 +4,7 @@
 //! has missed a write, and repeats the read, so most runs have that proof. But a write that was already
 //! open may still replace the value. The read then counts as stale only if the history gives a [`Reason`].
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use record::FaultRecord;
 use workloads::checker::Anomaly;
@@ -22,10 +22,10 @@ enum Reason {
     NodeLags,
     /// The write had spread to another node, and no node has lost data since.
     SeenElsewhere,
-    /// A cluster that has lost a write goes on from the older value. Here no write to the key got a prompt answer
+    /// A cluster that has lost a write goes on from the older value. Here no write to the key got an answer
     /// until the older value was gone.
     NotServing,
-    /// The node has never shown the write, and a stale read through that node, or a later one, has missed it too.
+    /// The node has never shown the write, and has missed it in a stale read too.
     Repeated,
 }
 
@@ -41,11 +41,11 @@ impl Reason {
                  restarted in between."
             }
             Reason::Repeated => {
-                "This node had never shown the missing data, and another stale read has missed it too."
+                "This node had never shown the missing data, and missed it in a stale read too."
             }
             Reason::NotServing => {
-                "This node had never shown the missing data, and no node was restarted in between. The \
-                 writes to the key stalled, and then one of them replaced the value."
+                "This node had never shown the missing data, and no node was restarted in between. No \
+                 write to the key was acknowledged until one that had timed out replaced the value."
             }
         }
     }
@@ -60,18 +60,17 @@ pub(super) fn examples(behind: &[BehindRead<'_>], faults: &[FaultRecord]) -> Vec
         |it: &BehindRead<'_>| it.shown_by_node_at.is_some_and(|time| time < restart(it));
     let late = behind.iter().filter(|it| it.arrives_later);
     let lagging = BTreeSet::from_iter(late.map(|it| (it.read.node(), is_across_restart(it))));
-    let only_lags =
-        |it: &BehindRead<'_>| it.shown_by_node_at.is_none() && it.read.invocation.f != "cas";
     let own_reason = |it: &BehindRead<'_>| {
         let is_intact_since = |time| !may_have_lost_data(time, &it.read, faults);
+        let only_lags = it.shown_by_node_at.is_none() && it.read.invocation.f != "cas";
         if it.arrives_later {
             Some(Reason::Arrived)
         } else if lagging.contains(&(it.read.node(), is_across_restart(it))) {
             Some(Reason::NodeLags)
-        } else if only_lags(it) && it.seen_elsewhere_at.is_some_and(is_intact_since) {
+        } else if only_lags && it.seen_elsewhere_at.is_some_and(is_intact_since) {
             Some(Reason::SeenElsewhere)
-        } else if only_lags(it)
-            && it.is_replaced_by_stalled
+        } else if only_lags
+            && it.is_replaced_unanswered
             && is_intact_since(it.write.invocation.time)
         {
             Some(Reason::NotServing)
@@ -79,16 +78,13 @@ pub(super) fn examples(behind: &[BehindRead<'_>], faults: &[FaultRecord]) -> Vec
             None
         }
     };
-    // By missed write, the stale reads.
-    let mut stale: BTreeMap<u64, Vec<_>> = BTreeMap::new();
-    for it in behind.iter().filter(|it| own_reason(it).is_some()) {
-        stale.entry(it.write.invocation.index).or_default().push(it.read);
-    }
+    let miss = |it: &BehindRead<'_>| (it.read.node().map(str::to_owned), it.write.invocation.index);
+    let stale = BTreeSet::from_iter(behind.iter().filter(|it| own_reason(it).is_some()).map(miss));
     let reason = |it: &BehindRead<'_>| {
-        let mut others = stale.get(&it.write.invocation.index).into_iter().flatten();
-        let is_repeated =
-            others.any(|other| other.node() == it.read.node() || other.end() >= it.read.end());
-        own_reason(it).or((only_lags(it) && is_repeated).then_some(Reason::Repeated))
+        let is_repeated = it.shown_by_node_at.is_none()
+            && it.read.invocation.f != "cas"
+            && stale.contains(&miss(it));
+        own_reason(it).or(is_repeated.then_some(Reason::Repeated))
     };
     // Once a restart has set a node back, its other reads of a state before that restart are no second defect.
     let has_gone_back = behind.iter().any(went_back);

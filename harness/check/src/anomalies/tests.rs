@@ -120,9 +120,6 @@ fn an_overwritten_write_is_late_only_if_no_node_can_have_lost_it() {
     let late_kill = FaultRecord { healed_time: Some(4 * SECOND), ..fault("kill") };
     assert_eq!(found(&[late_kill], repeated), stale);
     assert_eq!(found(&[fault("kill")], "n3 cas [2,3] ?; n2 read null 1"), stale);
-    // The first read through n2 shows nothing by itself, because a write was acknowledged after it.
-    let other_node = "n2 read null 1; n1 write 5; n1 write 3 ?; n3 read null 1";
-    assert_eq!(found(&[], other_node), stale);
     for open in [
         // Only the node that took the write has shown it.
         "n1 read null 2; n2 read null 1; n2 write 3",
@@ -134,23 +131,6 @@ fn an_overwritten_write_is_late_only_if_no_node_can_have_lost_it() {
     ] {
         assert_ne!(found(&[], open), stale, "{open}");
     }
-}
-
-#[test]
-fn a_write_that_is_acknowledged_after_a_stall_is_no_sign_of_a_loss() {
-    let is_stalled = |acknowledged| {
-        let mut events =
-            history("n2 write 1; n1 write 2; n1 write 3; n2 read null 1; n1 read null 3");
-        // The third write is acknowledged after the read.
-        events[5..8].rotate_left(1);
-        for ((index, event), time) in
-            (0..).zip(&mut events).zip([0, 1, 2, 3, 4, 5, 6, acknowledged, 2_000, 2_001])
-        {
-            (event.index, event.time) = (index, time * SECOND / 1_000);
-        }
-        Visibility::of(&register(), &events).unwrap().behind_reads()[0].is_replaced_by_stalled
-    };
-    assert_eq!([7, 1_900].map(is_stalled), [false, true]);
 }
 
 #[test]

@@ -7,9 +7,6 @@ use workloads::history::{Event, Value};
 use super::accesses::elements;
 use super::{Access, BehindRead, Lack, ObjectHistory, ObjectKind, accounts};
 
-/// Minimum time in nanoseconds for which a write that has stalled has waited for its acknowledgement.
-const STALLED_MIN: u64 = 600_000_000;
-
 /// Looks up when the writes of one object took effect, and when its reads have shown each value.
 pub(super) struct ReadIndex<'o, 'a> {
     kind: ObjectKind,
@@ -162,7 +159,7 @@ impl<'o, 'a> ReadIndex<'o, 'a> {
             arrives_later,
             shown_by_node_at,
             seen_elsewhere_at: if is_open { self.seen_elsewhere_at(&missed, read) } else { None },
-            is_replaced_by_stalled: is_open && self.is_replaced_by_stalled(read),
+            is_replaced_unanswered: is_open && self.is_replaced_unanswered(read),
             ..BehindRead::new(read.operation, write.operation, self.lack(read, write))
         })
     }
@@ -201,23 +198,19 @@ impl<'o, 'a> ReadIndex<'o, 'a> {
         others.rev().find(saw_missed).map(|other| other.operation.invocation.time)
     }
 
-    /// See [`BehindRead::is_replaced_by_stalled`].
-    fn is_replaced_by_stalled(&self, read: &Access<'a>) -> bool {
+    /// See [`BehindRead::is_replaced_unanswered`].
+    fn is_replaced_unanswered(&self, read: &Access<'a>) -> bool {
         let open = self.writes.iter().filter(|(_, proof)| *proof >= read.sent()).map(|it| it.0);
-        let is_prompt = |it: &&Access<'a>| {
-            let latency =
-                it.operation.end().map(|end| end.saturating_sub(it.operation.invocation.time));
-            it.acknowledged().is_some() && latency < Some(STALLED_MIN)
-        };
-        let (prompt, stalled): (Vec<_>, Vec<_>) = open.partition(is_prompt);
+        let (answered, unanswered): (Vec<_>, Vec<_>) =
+            open.partition(|it| it.acknowledged().is_some());
         let is_replacement = |next: &&Access<'a>| {
             next.sent() > read.sent()
                 && next.value != read.value
-                && stalled
+                && unanswered
                     .iter()
                     .any(|it| it.value == next.value && Some(it.sent()) < read.acknowledged())
         };
         let next = self.object.reads.iter().find(is_replacement);
-        next.is_some_and(|next| prompt.iter().all(|it| it.acknowledged() > Some(next.sent())))
+        next.is_some_and(|next| answered.iter().all(|it| it.acknowledged() > Some(next.sent())))
     }
 }

@@ -5,8 +5,8 @@
 //! misses that write too, the final reads prove that the node lags. This only chooses what is tested; the
 //! checkers decide.
 
+use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use record::NodeId;
@@ -22,8 +22,8 @@ pub(super) struct MissedWrites {
     open: BTreeMap<(Value, Value), usize>,
     /// For each key with a missed write, how often each node was asked again.
     repetitions: BTreeMap<(Value, Option<NodeId>), usize>,
-    /// The keys that the next workers of each node read.
-    due: BTreeMap<Option<NodeId>, VecDeque<Value>>,
+    /// The key that the next worker of each node reads.
+    due: BTreeMap<Option<NodeId>, Value>,
 }
 
 struct AcknowledgedWrite {
@@ -51,17 +51,13 @@ impl MissedWrites {
         let count = self.repetitions.entry((key.clone(), node)).or_default();
         if *count < REPETITIONS_MAX {
             *count += 1;
-            self.due.entry(node).or_default().push_back(key.clone());
+            self.due.insert(node, key.clone());
         }
     }
 
     /// The read that replaces the next operation of a worker of `node`, if one is due.
     pub(super) fn next(&mut self, node: Option<NodeId>) -> Option<Invocation> {
-        Some(Invocation {
-            f: "read",
-            key: Some(self.due.get_mut(&node)?.pop_front()?),
-            value: Value::Null,
-        })
+        Some(Invocation { f: "read", key: Some(self.due.remove(&node)?), value: Value::Null })
     }
 
     /// Takes note of an operation that was `sent` and has completed `now`. Returns whether it is a read
