@@ -73,7 +73,7 @@ fn runs_keep_their_verdicts() {
         }
         assert!(stored.read(&format!("{run}/report.html")).contains(fault));
     }
-    stored.expect("check simulated", 1, &["still read 22"]);
+    stored.expect("check simulated", 1, &["stale-read", "read -> 22"]);
 }
 
 #[test]

@@ -144,6 +144,10 @@ fn built_in_systems_start_with_the_expected_files_and_arguments() {
         let text = text
             .replace(platform::own_process::own_binary().to_str().unwrap(), "$HARNESS")
             .replace(
+                platform::own_process::own_binary().parent().unwrap().to_str().unwrap(),
+                "$BIN",
+            )
+            .replace(
                 platform::own_process::own_binary().file_name().unwrap().to_str().unwrap(),
                 "harness",
             )

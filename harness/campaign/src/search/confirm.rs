@@ -175,7 +175,7 @@ impl Confirmer<'_> {
             let observed = observation::observed(recorded.folder()).ok();
             self.corpus.learn_faults(
                 &started,
-                &read,
+                read,
                 observed.as_ref(),
                 &self.search.plan.space,
                 false,

@@ -78,7 +78,7 @@ pub fn judge_recorded(run: &Run) -> anyhow::Result<(Judged<'_>, Run)> {
     let budget = CheckBudget::start(std::time::Duration::from_secs(60), 2 << 30);
     let effects = &run.info.options.effects;
     let mut checks =
-        judging::checks(&parts, &effects, &run.events, &run.faults, &run.facts, &budget);
+        judging::checks(&parts, effects, &run.events, &run.faults, &run.facts, &budget);
     checks.extend(recorded_run::node_checks(folder)?);
     let recording = Recording::new(&run.info, &run.facts, &run.events, &run.faults);
     let judged = analysis::analyze_with_metrics(Some(folder), recording, checks);

@@ -124,7 +124,7 @@ fn lost_writes_stand_first_and_an_accepted_stale_read_does_not_cover_them() {
     let titles = Vec::from_iter(
         items.iter().map(|it| (it.title.split(' ').next().unwrap(), it.failures.len())),
     );
-    assert_eq!(titles, [("Lost", 2), ("the", 1), ("Read", 1)]);
+    assert_eq!(titles, [("Lost", 2), ("Error:", 1), ("Read", 1)]);
 }
 
 #[test]

@@ -15,7 +15,7 @@ const FILES_MAX: usize = 8;
 pub(super) fn losses(run: &Run, observed: &Observed, violation: Option<u64>) -> Vec<Row> {
     let began = |file: &LostFile| {
         let fault = run.faults.iter().find(|fault| fault.index == file.fault)?;
-        Some(fault.in_force()?.start).filter(|_| fault.had_begun_by(violation.unwrap_or(u64::MAX)))
+        fault.had_begun_by(violation.unwrap_or(u64::MAX)).then_some(fault.in_force()?.start)
     };
     let is_named = |file: &LostFile| {
         run.node_failures().iter().any(|failure| {

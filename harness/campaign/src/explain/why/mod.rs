@@ -157,7 +157,7 @@ pub fn why(runs: &ChildRuns, spec: &WhySpec, progress: Verbosity) -> anyhow::Res
         progress,
         count: spec.futures,
         pool: Pool::new(runs, rerun.jobs),
-        original: original,
+        original,
         oracle: &oracle,
         first_moments: span.iter().flat_map(|it| [it.end + bisect::PRECISION, it.start]).collect(),
         deadline,

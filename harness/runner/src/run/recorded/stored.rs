@@ -128,10 +128,10 @@ fn estimate(run: &Run, node: NodeId) -> Notes {
     let log = node_logs::path(run.folder(), node);
     let offsets = Vec::from_iter(log_lines::all(&log).map(|line| line.offset));
     let class = |fault: &record::FaultRecord| FaultClass::of(&fault.kind);
-    let mut parts = NotedParts::default();
     // The times of lines are too rough to tell whether a repair came just before such a fault.
-    parts.first_damage =
-        run.faults.iter().filter_map(class).any(FaultClass::may_damage_files).then_some(0);
+    let may_be_damaged = run.faults.iter().filter_map(class).any(FaultClass::may_damage_files);
+    let mut parts =
+        NotedParts { first_damage: may_be_damaged.then_some(0), ..NotedParts::default() };
     let own = run.faults.iter().filter(|fault| fault.targets.contains(&node));
     for (class, span) in own.filter_map(|fault| class(fault).zip(fault.in_force())) {
         let is_earlier =

@@ -14,7 +14,7 @@ use workloads::history::EventKind;
 
 use super::{Happening, Step, Steps, Story};
 use crate::failure::{Failure, Kind};
-use crate::node_journal::{Change, NodeEvent};
+use crate::node_journal::{self, Change, NodeEvent};
 
 /// Maximum number of files that the step of a power loss names.
 const LOST_MAX: usize = 3;
@@ -66,7 +66,9 @@ impl<'a> Story<'a> {
                 format!("Step {step} {}. {guarantee}", expected_answer(failure)),
                 format!("Step {step} gives `{}`.", wrong.text),
             ),
-            None => (expected_outcome(run, failure, guarantee), self.actual_outcome()),
+            None => {
+                (expected_outcome(run, failure, guarantee), self.actual_outcome() + &self.states())
+            }
         };
         Narrative { list, expected, actual, notes: self.notes(&steps) }
     }
@@ -102,6 +104,30 @@ impl<'a> Story<'a> {
         notes
     }
 
+    /// For a failed recovery, what the processes of its nodes were doing when the run ended. A restart may cure a node
+    /// that runs, whereas one that has exited has given up.
+    fn states(&self) -> String {
+        if !matches!(self.failure.kind, Kind::NoRecovery) {
+            return String::new();
+        }
+        let state = |node: NodeId| {
+            let events = node_journal::of_node(self.run.journal(), node);
+            let events = events.take_while(|it| !matches!(it.change, Change::Stopping));
+            let state = events.filter_map(|event| match &event.change {
+                Change::Started | Change::Resumed => Some("was running".to_owned()),
+                Change::Paused => Some("was paused".to_owned()),
+                Change::Exited(exit) => Some(format!("had exited with {}", exit.name())),
+                _ => None,
+            });
+            Some(format!("{node} {}", state.last()?))
+        };
+        let states = Vec::from_iter(self.failure.nodes().into_iter().filter_map(state));
+        match states[..] {
+            [] => String::new(),
+            _ => format!(" At the end of the run, {}.", words::join_with_and(&states)),
+        }
+    }
+
     fn actual_outcome(&self) -> String {
         let failure = self.failure;
         let at = failure.span.exact().map(|span| format!("By {}: ", format_time(span.end)));
@@ -113,7 +139,9 @@ impl<'a> Story<'a> {
                 failure.sentence().trim_end_matches('.'),
                 words::join_with_and(&nodes)
             ),
-            [] => at.unwrap_or_default() + failure.sentence(),
+            [] => {
+                format!("{}{}.", at.unwrap_or_default(), failure.sentence().trim_end_matches('.'))
+            }
             explanation => explanation.join(" "),
         }
     }

@@ -160,6 +160,17 @@ fn the_steps_have_the_restarts_of_the_journal_and_no_others() {
 }
 
 #[test]
+fn a_failed_recovery_tells_whether_its_node_was_running() {
+    let journal = vec![event(NodeId(2), 5 * SECOND, exited(74))];
+    let run = run(vec![fault("kill", 1, 1..2)], journal);
+    for (node, state) in [(1, "n1 was running."), (2, "n2 had exited with status 74.")] {
+        let failure = of_node("check = 'recovery'", node, Span::UNKNOWN);
+        let actual = Story::new(&run, &failure).narrative(run.recorded().unwrap()).actual;
+        assert!(actual.ends_with(state), "{actual}");
+    }
+}
+
+#[test]
 fn the_stories_of_generated_runs_have_no_false_statement() {
     for seed in 0..400 {
         let rng = &mut ChaCha8Rng::seed_from_u64(seed);
