@@ -53,6 +53,8 @@ pub(crate) struct Links {
     seed: u64,
     /// Each link has its own random numbers, so that a change on one link does not move the packets of others.
     random: BTreeMap<Link, ChaCha8Rng>,
+    /// The number of trains of probes so far. Each train has its own random numbers.
+    probe_trains: u64,
     cuts: BTreeSet<Link>,
     /// The cuts of each triggered fault. Probes do not see them, because they check other faults.
     pub(crate) triggered_cuts: BTreeMap<usize, BTreeSet<Link>>,
@@ -72,6 +74,7 @@ impl Links {
         Links {
             seed,
             random: BTreeMap::new(),
+            probe_trains: 0,
             cuts: BTreeSet::new(),
             triggered_cuts: BTreeMap::new(),
             held: BTreeSet::new(),
@@ -242,7 +245,9 @@ impl Links {
         spacing: u64,
     ) -> Measured {
         let before = self.shaped.get(&link_key(link)).copied();
-        let random = self.random(link).clone();
+        self.probe_trains += 1;
+        let own = rng_for(self.seed, &format!("probes {}", self.probe_trains));
+        let random = std::mem::replace(self.random(link), own);
         let mut delays = Vec::new();
         let mut arrivals = Vec::new();
         let mut duplicates = 0;
@@ -274,5 +279,18 @@ impl Links {
             duplicates,
             overtaken,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_train_of_probes_is_a_new_sample_and_moves_no_traffic() {
+        let [mut probed, mut unprobed] = [1, 1].map(Links::new);
+        let delays = [(); 2].map(|()| probed.probe(0, (1, 2), 1, 100, 0).probed.delay);
+        assert_ne!(delays[0], delays[1]);
+        assert_eq!(probed.latency((1, 2)), unprobed.latency((1, 2)));
     }
 }
