@@ -229,19 +229,19 @@ pub trait ProcessControl: Send + Sync {
         Vec::new()
     }
 
-    /// Traces the processes from now on, so that [`ProcessControl::crash_stack`] knows their stacks. Tracing can
+    /// Traces the processes from now on, so that [`ProcessControl::crash_stacks`] knows their stacks. Tracing can
     /// interrupt their system calls. A simulation has the stacks without this call.
     fn record_crash_stacks(&self) {}
 
-    /// The stack of the last process that died of this crash signal since the node's start, if the platform saw it.
-    /// `program` is the name of the process; `None` stands for any.
-    fn crash_stack(
+    /// The stacks of the latest processes that died of this crash signal since the node's start, the oldest first, as
+    /// far as the platform saw them. `program` is the name of the process; `None` stands for any.
+    fn crash_stacks(
         &self,
         _node: NodeId,
         _signal: i32,
         _program: Option<&str>,
-    ) -> Option<stacks::Stack> {
-        None
+    ) -> Vec<stacks::Stack> {
+        Vec::new()
     }
 
     /// Returns when the log of the node has everything that it wrote before the call.

@@ -256,7 +256,11 @@ fn setting(run: &RunInfo, facts: &RunFacts, results: &Results, metrics: &Metrics
     let under = match installed.as_slice() {
         [] if results.fault_windows.is_empty() => "with no fault active".to_owned(),
         [] => "with no confirmed fault".to_owned(),
-        kinds => format!("with {}", words::join_with_and(kinds)),
+        kinds => {
+            let others =
+                crate::conclusion::describe_unconfirmed(results).map(|it| format!(" ({it})"));
+            format!("with {}{}", words::join_with_and(kinds), others.unwrap_or_default())
+        }
     };
     let stopped = match &facts.proved {
         Some(proved) if run.options.stops_at_crash => {

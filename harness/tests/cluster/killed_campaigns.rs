@@ -129,7 +129,7 @@ fn a_silent_crash_is_kept() {
     fs::write(dir.path().join("n.toml"), suite).expect("the folder is ours");
     let line = "suite n.toml --explain-budget=0s";
     let mut running = start(&dir, line);
-    let notes = "grep -qs SIGSEGV results/n/*/runs/*/latest/node-notes.json";
+    let notes = "grep -qs 'status.:139' results/n/*/runs/*/latest/node-events.jsonl";
     let is_noted = || dir.command_of("sh".as_ref(), &["-c", notes]).status().expect("sh").success();
     assert!(running.until("the crash is noted", |_| is_noted()));
     abort(running, true);

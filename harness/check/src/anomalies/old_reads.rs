@@ -60,16 +60,18 @@ pub(super) fn examples(behind: &[BehindRead<'_>], faults: &[FaultRecord]) -> Vec
         |it: &BehindRead<'_>| it.shown_by_node_at.is_some_and(|time| time < restart(it));
     let late = behind.iter().filter(|it| it.arrives_later);
     let lagging = BTreeSet::from_iter(late.map(|it| (it.read.node(), is_across_restart(it))));
+    // Lag explains neither a node that had shown the write, nor a `cas` that has built on the older value.
+    let only_lags =
+        |it: &BehindRead<'_>| it.shown_by_node_at.is_none() && it.read.invocation.f != "cas";
     let own_reason = |it: &BehindRead<'_>| {
         let is_intact_since = |time| !may_have_lost_data(time, &it.read, faults);
-        let only_lags = it.shown_by_node_at.is_none() && it.read.invocation.f != "cas";
         if it.arrives_later {
             Some(Reason::Arrived)
-        } else if lagging.contains(&(it.read.node(), is_across_restart(it))) {
+        } else if only_lags(it) && lagging.contains(&(it.read.node(), is_across_restart(it))) {
             Some(Reason::NodeLags)
-        } else if only_lags && it.seen_elsewhere_at.is_some_and(is_intact_since) {
+        } else if only_lags(it) && it.seen_elsewhere_at.is_some_and(is_intact_since) {
             Some(Reason::SeenElsewhere)
-        } else if only_lags
+        } else if only_lags(it)
             && it.is_replaced_unanswered
             && is_intact_since(it.write.invocation.time)
         {
@@ -81,9 +83,7 @@ pub(super) fn examples(behind: &[BehindRead<'_>], faults: &[FaultRecord]) -> Vec
     let miss = |it: &BehindRead<'_>| (it.read.node().map(str::to_owned), it.write.invocation.index);
     let stale = BTreeSet::from_iter(behind.iter().filter(|it| own_reason(it).is_some()).map(miss));
     let reason = |it: &BehindRead<'_>| {
-        let is_repeated = it.shown_by_node_at.is_none()
-            && it.read.invocation.f != "cas"
-            && stale.contains(&miss(it));
+        let is_repeated = only_lags(it) && stale.contains(&miss(it));
         own_reason(it).or(is_repeated.then_some(Reason::Repeated))
     };
     // Once a restart has set a node back, its other reads of a state before that restart are no second defect.

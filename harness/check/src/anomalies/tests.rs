@@ -18,7 +18,7 @@ fn anomalies(
     let events = &history(&format!("{before}; {after}"));
     let facts = &recovered_after(before.split("; ").count());
     let history =
-        History { part: &part, events, effects: &Effects::FAMILIAR, faults, facts, limit: None };
+        History { part: &part, events, effects: Effects::FAMILIAR, faults, facts, limit: None };
     let mut checks = history.checks(events);
     checks.push(
         Durability::of(&Visibility::of(&part, events).unwrap(), events, faults, facts).check(),
@@ -96,6 +96,17 @@ fn a_missed_write_that_never_appears_is_no_stale_read() {
     let both = format!("{stale}; n1 write 4; n1 read null 3; n1 write 5");
     let found = names(register(), &both, "n1 read null 5");
     assert_eq!(found, "linearizable: possible-loss, linearizable: stale-read");
+}
+
+#[test]
+fn a_node_that_lags_may_also_lose_a_write() {
+    let lags = "n1 write 1; n1 write 2; n2 read null 1; n2 read null 2; n1 write 3; n1 write 4";
+    let found = |then| {
+        names(register(), &format!("{lags}; {then}; n1 write 5"), "n1 read null 5; n2 read null 5")
+    };
+    assert_eq!(found("n2 read null 3"), "linearizable: stale-read");
+    let both = "linearizable: possible-loss, linearizable: stale-read";
+    assert_eq!(found("n2 read null 4; n2 read null 3"), both);
 }
 
 #[test]

@@ -341,12 +341,7 @@ impl ProcessControl for NodeProcesses {
         self.watcher.crash_stacks().is_enabled = true;
     }
 
-    fn crash_stack(
-        &self,
-        node: NodeId,
-        signal: i32,
-        program: Option<&str>,
-    ) -> Option<stacks::Stack> {
+    fn crash_stacks(&self, node: NodeId, signal: i32, program: Option<&str>) -> Vec<stacks::Stack> {
         self.watcher.crash_stacks().find(node, signal, program)
     }
 

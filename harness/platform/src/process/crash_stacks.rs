@@ -52,11 +52,10 @@ impl CrashStacks {
         self.crashes.remove(&node);
     }
 
-    /// See [`ProcessControl::crash_stack`](crate::ProcessControl::crash_stack).
-    pub(super) fn find(&self, node: NodeId, signal: i32, program: Option<&str>) -> Option<Stack> {
-        let crashes = self.crashes.get(&node)?.lock();
-        let mut latest_first = crashes.iter().rev();
-        latest_first.find(|it| it.matches(signal, program)).map(CrashedThread::unwind)
+    /// See [`ProcessControl::crash_stacks`](crate::ProcessControl::crash_stacks).
+    pub(super) fn find(&self, node: NodeId, signal: i32, program: Option<&str>) -> Vec<Stack> {
+        let Some(crashes) = self.crashes.get(&node).map(|it| it.lock()) else { return Vec::new() };
+        crashes.iter().filter(|it| it.matches(signal, program)).map(CrashedThread::unwind).collect()
     }
 
     /// Begins or ends the tracing of each of the `processes`, as its signal handlers require.

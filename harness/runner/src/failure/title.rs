@@ -188,7 +188,14 @@ fn error_of_crash(signature: &Signature) -> Option<String> {
     let mut texts = [&signature.message, &signature.ended].into_iter().flatten();
     let error = texts.find(|text| !text.is_empty() && *text != ANY)?;
     let cause = signature.cause.as_ref().map(|cause| format!("; {cause}")).unwrap_or_default();
-    Some(shorten_quote(&format!("{error}{cause}")))
+    let quote = shorten_quote(&format!("{error}{cause}"));
+    // The last line before a signal need not be its reason.
+    Some(match &signature.ended {
+        Some(signal) if signal != error && signal.parse::<nix::sys::signal::Signal>().is_ok() => {
+            format!("{signal} after “{quote}”")
+        }
+        _ => quote,
+    })
 }
 
 /// The function in which a failure happened, or its source file if only that is known.
@@ -274,6 +281,8 @@ mod tests {
         assert_eq!(title(of_rust, None), "panicked: no vote in src/log.rs: crash of n1");
         let of_child = "ended = 'SIGBUS', name = 'worker'";
         assert_eq!(title(of_child, Some("flush")), "SIGBUS in flush: crash of worker on n1");
+        let after_a_line = "ended = 'SIGABRT', message = 'closing'";
+        assert_eq!(title(after_a_line, None), "SIGABRT after “closing”: crash of n1");
         assert_eq!(title("ended = 'SIGSEGV'", None), "SIGSEGV: crash of n1");
     }
 

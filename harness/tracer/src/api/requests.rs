@@ -136,9 +136,9 @@ pub enum Request {
     EndStalls,
     /// Ends the storm that crashes nodes. Answered by the number of its crashes.
     EndCrashes,
-    /// Asks for the stack of the last process that died of this signal since the node's start. Answered by an
-    /// optional [`stacks::Stack`].
-    CrashStack {
+    /// Asks for the stacks of the latest processes that died of this signal since the node's start. Answered by a
+    /// list of [`stacks::Stack`], the oldest first.
+    CrashStacks {
         /// The node.
         node: u16,
         /// The number of the signal.

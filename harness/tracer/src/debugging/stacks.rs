@@ -55,16 +55,16 @@ impl World {
         node.crashes.push((crash, Stack::new(&frames)));
     }
 
-    /// See [`Request::CrashStack`](crate::requests::Request::CrashStack).
-    pub(crate) fn crash_stack(
+    /// See [`Request::CrashStacks`](crate::requests::Request::CrashStacks).
+    pub(crate) fn crash_stacks(
         &self,
         node: u16,
         signal: i32,
         program: Option<&str>,
-    ) -> Option<&Stack> {
-        let mut latest_first = self.nodes.get(&node)?.crashes.iter().rev();
-        let found = latest_first
-            .find(|(it, _)| it.signal == signal && program.is_none_or(|name| name == it.program));
-        found.map(|(_, stack)| stack)
+    ) -> Vec<&Stack> {
+        let all = self.nodes.get(&node).into_iter().flat_map(|node| &node.crashes);
+        let found = all
+            .filter(|(it, _)| it.signal == signal && program.is_none_or(|name| name == it.program));
+        found.map(|(_, stack)| stack).collect()
     }
 }

@@ -197,8 +197,8 @@ impl World {
                 let ends = self.nodes.get_mut(&node).map(|node| &mut node.signalled_children);
                 serde_json::to_value(ends.map(std::mem::take).unwrap_or_default())
             }
-            Request::CrashStack { node, signal, program } => {
-                serde_json::to_value(self.crash_stack(node, signal, program.as_deref()))
+            Request::CrashStacks { node, signal, program } => {
+                serde_json::to_value(self.crash_stacks(node, signal, program.as_deref()))
             }
             Request::End => {
                 self.preemptions.is_run_over = true;

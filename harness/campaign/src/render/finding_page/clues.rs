@@ -92,7 +92,7 @@ impl FailureContext {
                 .chain(last)
                 .chain(further)
                 .collect(),
-            client_error: client_error(run, node, story),
+            client_error: client_error(run, story),
             leaders: leaders(run, end),
         }
     }
@@ -225,12 +225,12 @@ fn leaders(run: &RecordedRun, end: u64) -> Vec<String> {
     earlier.into_iter().chain(last.iter().map(line)).collect()
 }
 
-/// Describes the last client error on `node`, or on any node if that is `None`, up to the failure. A crash causes
+/// Describes the last error of any client up to the failure. A crash causes
 /// its errors afterwards, so those count until its node starts again or the next fault begins. A correct "no",
 /// such as that of a `cas`, is not an error.
-fn client_error(run: &RecordedRun, node: Option<&String>, story: &Story<'_>) -> Option<String> {
+fn client_error(run: &RecordedRun, story: &Story<'_>) -> Option<String> {
     let end = match story.failure.kind {
-        Kind::Crash(_) | Kind::Logged(_) => {
+        Kind::Crash(_) => {
             let is_restart = |it: &&NodeEvent| {
                 Some(it.node) == story.failure.node && matches!(it.change, Change::Started)
             };
@@ -250,7 +250,7 @@ fn client_error(run: &RecordedRun, node: Option<&String>, story: &Story<'_>) -> 
         event.kind == EventKind::Fail && event.error.as_deref().is_some_and(refusal::is_correct)
     };
     let mut errors = errors().filter(|event| !is_refusal(event));
-    let event = errors.find(|event| node.is_none_or(|node| event.node.as_deref() == Some(node)))?;
+    let event = errors.next()?;
     let error = words::shorten(event.error.as_deref()?, LINE_MAX);
     Some(format!(
         "{} on {} at {}: {error}",

@@ -29,7 +29,7 @@ pub(super) fn draw_timeline(failure: &Failure, faults: &[FaultWindow]) -> Vec<St
     else {
         return Vec::new();
     };
-    let wrong = failure.wrong_operation().map(|wrong| wrong.invoke_index);
+    let wrong = Vec::from_iter(failure.wrong_operations().iter().map(|wrong| wrong.invoke_index));
     let of_operations = operations.iter().map(|operation| Bar {
         name: format!(
             "{} {} {}",
@@ -39,7 +39,7 @@ pub(super) fn draw_timeline(failure: &Failure, faults: &[FaultWindow]) -> Vec<St
         ),
         time: operation.invoke_time..operation.complete_time.unwrap_or(span.end),
         sign: if operation.complete_time.is_some() { "=" } else { "?" },
-        remark: if wrong == Some(operation.invoke_index) { "  <- wrong" } else { "" },
+        remark: if wrong.contains(&operation.invoke_index) { "  <- wrong" } else { "" },
     });
     let meanwhile =
         faults.iter().filter(|fault| fault.start <= span.end && fault.end >= span.start);

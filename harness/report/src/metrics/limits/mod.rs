@@ -211,7 +211,7 @@ impl Limit {
         let placed = |fault: &FaultMetrics| {
             let outage = metric(fault)?;
             let is_failover_limit = matches!(self.rule, Rule::Failover { .. });
-            let (of_heal, time) = match is_failover_limit && fault.failover.is_none() {
+            let (of_heal, time) = match !is_failover_limit || fault.failover.is_none() {
                 true => ("the heal of ", fault.end),
                 false => ("", fault.start),
             };

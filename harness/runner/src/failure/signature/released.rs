@@ -24,10 +24,11 @@ pub(super) fn upgraded(own: &Signature, seen: &Signature) -> Signature {
         anomaly: if is_unspecific { &seen.anomaly } else { &own.anomaly }.clone(),
         message: if own.message == seen.message { own.message.clone() } else { message(own) },
         cause: own.cause.as_ref().or(seen.cause.as_ref()).cloned(),
-        location: if own.location == seen.location {
-            own.location.clone()
-        } else {
-            own.location.as_deref().map(location)
+        location: match &own.location {
+            Some(own) if Some(own) != seen.location.as_ref() => Some(location(own)),
+            // The further lines of a joined error of Go hid the stack that follows them.
+            None if own.cause.is_none() && seen.cause.is_some() => seen.location.clone(),
+            same => same.clone(),
         },
         ..own.clone()
     };

@@ -9,6 +9,9 @@ const RUNTIME_PREFIXES: &str = "__ pthread_ go.uber.org/zap java. jdk. sun. std:
 /// The packages of Go's standard library that report panics, or panic when they are misused.
 const GO_PACKAGES: &str = "bufio bytes container context database encoding fmt internal io log maps \
                            math net os reflect regexp runtime slices sort strconv strings sync time";
+/// The other packages of Go's standard library.
+const GO_LIBRARIES: &str = "archive cmp compress crypto debug embed errors expvar flag go hash html \
+                            image index iter mime path plugin syscall testing text unicode unique weak";
 /// Parts of the paths of runtimes, and of the crate that captures Rust's backtraces.
 const RUNTIME_PATHS: &str =
     "node: <frozen /rustc/ /rustlib/ /anyhow- /include/c++/ /libsanitizer/ /sysdeps/";
@@ -53,26 +56,32 @@ impl<'a> Frame<'a> {
         format!("{}{joint}{path}", self.function)
     }
 
-    /// Whether the file is in the folder of a package manager.
+    /// Whether the file is in the folder of a package manager, or in Go's standard library.
     pub(super) fn is_of_library(&self) -> bool {
         let mut folders = LIBRARY_FOLDERS.iter().map(|(folder, _)| folder).chain(&OTHER_LIBRARIES);
-        folders.any(|folder| self.file.contains(folder))
+        folders.any(|folder| self.file.contains(folder)) || self.is_in_go_package(GO_LIBRARIES)
+    }
+
+    fn package(&self) -> &str {
+        self.function.split(['.', '/']).next().unwrap_or_default()
+    }
+
+    fn is_in_go_package(&self, packages: &str) -> bool {
+        // The path of a module can begin with a host such as `io.example.com`.
+        self.file.ends_with(".go")
+            && packages.split(' ').any(|it| it == self.package())
+            && self.function.split_once('/').is_none_or(|(root, _)| root == self.package())
     }
 
     pub(super) fn is_of_runtime(&self) -> bool {
         let Frame { function, file, .. } = self;
-        let package = function.split(['.', '/']).next().unwrap_or_default();
-        // The path of a module can begin with a host such as `io.example.com`.
-        let is_of_go = file.ends_with(".go")
-            && GO_PACKAGES.split(' ').any(|it| it == package)
-            && function.split_once('/').is_none_or(|(root, _)| root == package);
         let module = stacks::functions::module(function);
         let is_script = [".py", "js", ".ts"].iter().any(|end| file.ends_with(end));
-        let is_runtime_function = RUNTIME_FUNCTIONS.split(' ').any(|it| it == package)
+        let is_runtime_function = RUNTIME_FUNCTIONS.split(' ').any(|it| it == self.package())
             || RUNTIME_PREFIXES
                 .split(' ')
                 .any(|it| function.starts_with(it) || module.starts_with(it));
-        is_of_go
+        self.is_in_go_package(GO_PACKAGES)
             || is_runtime_function && !is_script
             || RUNTIME_PATHS.split(' ').any(|part| file.contains(part))
             || file.contains("/python3.") && !file.contains("-packages/")
@@ -166,6 +175,18 @@ fn path_in_project(file: &str, project: &Path) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_caller_of_any_standard_package_of_go_is_the_own_function() {
+        for callee in ["strings.Repeat", "crypto/aes.(*aesCipher).Encrypt", "hash/crc32.Update"] {
+            let trace = format!(
+                "goroutine 1 [running]:\n{callee}(0x1)\n\t/go/src/a.go:5 +0x1\n\
+                 main.seal(0x1)\n\t/db/main.go:9 +0x2"
+            );
+            let lines = Vec::from_iter(trace.lines().map(str::to_owned));
+            assert_eq!(own_function(&lines).as_deref(), Some("main.seal"), "{callee}");
+        }
+    }
 
     #[test]
     fn a_path_keeps_all_that_tells_two_files_of_a_project_apart() {

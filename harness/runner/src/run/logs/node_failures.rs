@@ -34,14 +34,20 @@ pub(in crate::run) fn judge(
     log: &Path,
     rules: &LogRules,
 ) -> Vec<Failure> {
-    let mut judge = Judge { node, log, rules, expected: Expected::default(), ends: Vec::new() };
+    let expected = Expected::default();
+    let mut judge = Judge { node, log, rules, expected, ends: Vec::new(), children: Vec::new() };
     let mut process = Process::default();
     let mut is_complete = false;
     for event in node_journal::of_node(journal, node) {
+        if matches!(event.change, Change::Started | Change::DiskFaultBegan) {
+            judge.judge_children(event.log_length);
+        }
         match &event.change {
             Change::Started => judge.replace(&std::mem::take(&mut process), event.log_length),
             Change::Exited(exit) => process.exit = Some((exit, event.time)),
-            Change::ChildDied { program, exit } => judge.child_died(program, exit, event),
+            Change::ChildDied { program, exit } if judge.is_crash_signal(exit) => {
+                judge.children.push((program, exit, event.time));
+            }
             Change::ExitAllowed => process.may_exit = true,
             Change::Stopping => {
                 is_complete = true;
@@ -71,6 +77,8 @@ struct Judge<'a> {
     expected: Expected,
     /// The failures that are the end of a process.
     ends: Vec<Failure>,
+    /// The crashed children that are not judged yet, because a parent may give the reason for an abort later.
+    children: Vec<(&'a str, &'a Exit, Option<u64>)>,
 }
 
 impl Judge<'_> {
@@ -97,10 +105,11 @@ impl Judge<'_> {
         }
     }
 
-    fn child_died(&mut self, program: &str, exit: &Exit, event: &NodeEvent) {
-        let is_announced = || self.output(event.log_length).has_given_up(&self.expected);
-        if self.is_crash_signal(exit) && !(exit.status == ABORTED && is_announced()) {
-            self.add(crashes::of_child(self.node, program, exit), event.time);
+    fn judge_children(&mut self, log_end: u64) {
+        for (program, exit, time) in std::mem::take(&mut self.children) {
+            if exit.status != ABORTED || !self.output(log_end).has_given_up(&self.expected) {
+                self.add(crashes::of_child(self.node, program, exit), time);
+            }
         }
     }
 
@@ -146,6 +155,7 @@ impl Judge<'_> {
     }
 
     fn finish(mut self, last: &Process<'_>) -> Vec<Failure> {
+        self.judge_children(u64::MAX);
         match last.exit {
             Some((exit, time)) if !last.may_exit && !may_stay_down(exit, &self.expected) => {
                 self.add(self.output(u64::MAX).exit(self.node, exit).stays_down(), time);

@@ -201,14 +201,9 @@ impl ProcessControl for SimulatedPlatform {
         ends.into_iter().map(converted).collect()
     }
 
-    fn crash_stack(
-        &self,
-        node: NodeId,
-        signal: i32,
-        program: Option<&str>,
-    ) -> Option<stacks::Stack> {
+    fn crash_stacks(&self, node: NodeId, signal: i32, program: Option<&str>) -> Vec<stacks::Stack> {
         let program = program.map(str::to_owned);
-        send(&Request::CrashStack { node: node.0, signal, program }).ok()?
+        send(&Request::CrashStacks { node: node.0, signal, program }).unwrap_or_default()
     }
 
     fn state(&self, node: NodeId) -> ProcessState {

@@ -101,8 +101,7 @@ impl<'a> Story<'a> {
     fn fault_phrase(&self) -> String {
         let (active, signature) = (self.active_faults(), &self.failure.signature);
         // A write is lost some time before a read misses it, and the other nodes may have crashed later.
-        let is_of_act = self.failure.all_nodes.is_empty()
-            && !(signature.is_loss() && active.len() < self.faults.len());
+        let is_of_act = self.failure.all_nodes.is_empty() && !signature.is_loss();
         match (&kinds(&self.faults)[..], &kinds(&active)[..]) {
             ([], _) if self.later_faults.is_empty() => " without faults".to_owned(),
             ([], _) => " before any fault".to_owned(),
@@ -134,7 +133,13 @@ impl<'a> Story<'a> {
 
     /// A sentence with the moment of the failure and the faults that were active then. `None` without a moment.
     pub fn circumstances(&self) -> Option<String> {
-        let at = format_time(self.act.as_ref()?.end);
+        let act = self.act.as_ref()?;
+        // A slow answer may come after the end of the fault during which it was asked for.
+        let has_ended = |it: &&FaultRecord| it.healed_time.is_some_and(|end| end <= act.end);
+        let when = match self.active_faults().iter().any(has_ended) {
+            true => format!("from {} to {}, partly", format_time(act.start), format_time(act.end)),
+            false => format!("at {},", format_time(act.end)),
+        };
         let active =
             Vec::from_iter(self.active_faults().iter().map(|it| format!("`{}`", it.description)));
         let last =
@@ -153,7 +158,7 @@ impl<'a> Story<'a> {
         };
         let has_faults = !(self.faults.is_empty() && self.later_faults.is_empty());
         Some(format!(
-            "The failure showed at {at}, {}.",
+            "The failure showed {when} {}.",
             if has_faults { &faults } else { "in a run without faults" }
         ))
     }

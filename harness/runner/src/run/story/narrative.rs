@@ -130,7 +130,10 @@ impl<'a> Story<'a> {
 
     fn actual_outcome(&self) -> String {
         let failure = self.failure;
-        let at = failure.span.exact().map(|span| format!("By {}: ", format_time(span.end)));
+        let at = match failure.kind {
+            Kind::MissedLimit => Some(format!("The run misses the {}: ", failure.signature.check)),
+            _ => failure.span.exact().map(|span| format!("By {}: ", format_time(span.end))),
+        };
         let nodes = Vec::from_iter(failure.all_nodes.iter().map(ToString::to_string));
         match failure.explanation() {
             [] if !nodes.is_empty() => format!(
@@ -245,13 +248,13 @@ fn expected_answer(failure: &Failure) -> &'static str {
 }
 
 fn expected_outcome(run: &RecordedRun, failure: &Failure, guarantee: &str) -> String {
-    let node = match failure.nodes()[..] {
-        [node] => format!("The node {node}"),
-        _ => "Each node".to_owned(),
+    let (node, none) = match failure.nodes()[..] {
+        [node] => (format!("The node {node}"), format!("No process of {node}")),
+        _ => ("Each node".to_owned(), "No process of a node".to_owned()),
     };
     match failure.kind {
-        Kind::Crash(_) => format!("{node} does not crash."),
-        Kind::Logged(_) => format!("{node} logs no such error."),
+        Kind::Crash(_) => format!("{none} crashes."),
+        Kind::Logged(_) => format!("{none} logs such an error."),
         Kind::NoRecovery => {
             let limit = words::duration(run.facts.recovery_limit);
             format!("{node} serves again within {limit} after the last fault has ended.")

@@ -137,6 +137,23 @@ fn a_title_names_only_the_faults_that_had_begun() {
 }
 
 #[test]
+fn the_circumstances_tell_a_fault_that_was_active_from_one_that_was_over() {
+    let run = run(vec![fault("pause", 1, 2..4)], Vec::new());
+    for (failure, expected) in [
+        (crash(1, SECOND), "at 1.000 s, before any fault."),
+        (crash(1, 3 * SECOND), "at 3.000 s, during `pause n1`."),
+        (crash(1, 5 * SECOND), "no fault active; the last one, `pause n1`, had ended at 4.000 s."),
+        (
+            of_node("check = 'agree'", 1, Span::Exact(SECOND..5 * SECOND)),
+            "from 1.000 s to 5.000 s, partly during `pause n1`.",
+        ),
+    ] {
+        let sentence = Story::new(&run, &failure).circumstances().unwrap();
+        assert!(sentence.ends_with(expected), "{sentence}");
+    }
+}
+
+#[test]
 fn the_steps_have_the_restarts_of_the_journal_and_no_others() {
     let faults = vec![fault("kill", 1, 1..2), fault("disk-full", 2, 3..4), fault("kill", 3, 8..9)];
     let own = [exited(74), Change::Started].map(|change| event(NodeId(1), 5 * SECOND, change));

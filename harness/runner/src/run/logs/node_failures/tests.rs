@@ -106,6 +106,14 @@ fn only_the_process_that_met_a_disk_fault_may_give_up() {
 }
 
 #[test]
+fn a_parent_may_explain_the_abort_of_its_child_afterwards() {
+    let (fault, reason) = (["break-disk", "errno 5"], "FATAL compaction: Input/output error");
+    check(&[&["start"][..], &fault, &["child 134", reason]].concat(), &[], &[]);
+    let earlier = ["db: SIGABRT (died at 1)"];
+    check(&[&["start", "child 134"][..], &fault, &[reason]].concat(), &earlier, &earlier);
+}
+
+#[test]
 fn the_stop_of_a_node_is_no_failure_unless_the_node_crashes_then() {
     assert_eq!(judged(&["start", "stop", "exit 143"], &[]), [""; 0]);
     assert_eq!(judged(&["start", "stop", "exit 139"], &[]), ["SIGSEGV (died at 2)"]);

@@ -34,8 +34,8 @@ pub(super) struct Journal {
 #[derive(Default)]
 pub(super) struct Seen {
     state: State,
-    /// The crashed children of the current process. A repetition adds no event.
-    children: Vec<SignalledChild>,
+    /// The crashed children of the current process, each with the function of its stack. A repetition adds no event.
+    children: Vec<(SignalledChild, Option<String>)>,
 }
 
 #[derive(Default, Clone, Copy, PartialEq)]
@@ -146,7 +146,7 @@ impl Cluster {
                     true => requests::send(&Request::ExitTime(node.0)).unwrap_or_default(),
                     false => self.journal.now(),
                 };
-                self.note_at(node, time, Change::Exited(self.exit(node, status, None)));
+                self.note_at(node, time, Change::Exited(self.exit(node, status)));
             }
             (State::Running, ProcessState::Stopped { .. }) => {
                 seen.state = State::Paused;
@@ -163,18 +163,28 @@ impl Cluster {
     fn note_children(&self, node: NodeId, seen: &mut Seen) {
         for child in self.platform.process().take_signalled_children(node) {
             let status = 128 + child.signal;
-            if CRASH_STATUSES.contains(&status) && !seen.children.contains(&child) {
-                let exit = self.exit(node, status, Some(&child.program));
-                self.note(node, Change::ChildDied { program: child.program.clone(), exit });
-                seen.children.push(child);
+            if !CRASH_STATUSES.contains(&status) {
+                continue;
+            }
+            // Several processes of this program may have died since the last call, each in another function.
+            let stacks =
+                self.platform.process().crash_stacks(node, child.signal, Some(&child.program));
+            let unknown = stacks.is_empty().then_some(None);
+            for stack in stacks.into_iter().map(Some).chain(unknown) {
+                let crash = (child.clone(), stack.as_ref().and_then(|it| it.function.clone()));
+                if !seen.children.contains(&crash) {
+                    let exit = Exit { stack, ..self.declared_exit(node, status) };
+                    self.note(node, Change::ChildDied { program: child.program.clone(), exit });
+                    seen.children.push(crash);
+                }
             }
         }
     }
 
-    /// The exit of the main process of `node`, or of its `child` with this name.
-    pub(super) fn exit(&self, node: NodeId, status: i32, child: Option<&str>) -> Exit {
+    /// The exit of the main process of `node`.
+    pub(super) fn exit(&self, node: NodeId, status: i32) -> Exit {
         let stack = match CRASH_STATUSES.contains(&status) {
-            true => self.platform.process().crash_stack(node, status - 128, child),
+            true => self.platform.process().crash_stacks(node, status - 128, None).pop(),
             false => None,
         };
         Exit { stack, ..self.declared_exit(node, status) }

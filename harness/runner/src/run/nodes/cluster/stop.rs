@@ -51,6 +51,7 @@ impl Cluster {
             self.with_log_rules(|it| node_failures::judge(node, &journal, &[], &self.log(node), it))
         };
         let mut failures = Vec::from_iter(self.nodes.iter().flat_map(of_node));
+        failures.sort_by_key(|failure| failure.span.end());
         failures.extend(self.disks.remove().into_iter().map(crashes::reported));
         failures
     }
@@ -106,7 +107,7 @@ impl Cluster {
     }
 
     fn exit_failure(&self, node: NodeId, status: i32) -> Failure {
-        self.read_log(node, |log| log.exit(node, &self.exit(node, status, None)).stays_down())
+        self.read_log(node, |log| log.exit(node, &self.exit(node, status)).stays_down())
     }
 
     fn with_log_rules<T>(&self, act: impl FnOnce(&LogRules) -> T) -> T {
