@@ -117,6 +117,8 @@ pub struct Visibility<'a> {
     /// Whether a write takes effect after all writes that were acknowledged before it began.
     is_in_real_time: bool,
     objects: Objects<'a>,
+    /// The nodes whose last read has failed.
+    refusing: BTreeSet<Option<&'a str>>,
 }
 
 /// A read that does not show a write, although that write had taken effect before the read was sent.
@@ -208,7 +210,12 @@ impl<'a> Visibility<'a> {
             ObjectKind::Messages => messages::accesses_by_object(interface, &operations),
             _ => accesses::accesses_by_object(interface, &operations),
         };
-        Some(Visibility { kind, is_in_real_time, objects })
+        let requests = objects.values().filter_map(|it| it.request);
+        let read_functions = BTreeSet::from_iter(requests.map(|it| &it.f));
+        let reads = operations.iter().filter(|it| read_functions.contains(&it.invocation.f));
+        let last = BTreeMap::from_iter(reads.map(|it| (it.node(), it.outcome())));
+        let refusing = last.into_iter().filter(|it| it.1 != EventKind::Ok).map(|it| it.0).collect();
+        Some(Visibility { kind, is_in_real_time, objects, refusing })
     }
 
     /// All reads that have missed a write, in the order in which they were sent.
@@ -238,7 +245,19 @@ impl<'a> Visibility<'a> {
             let by_node = BTreeMap::from_iter(reads.map(|read| (read.operation.node(), read)));
             let mut reads = Vec::from_iter(by_node.into_values());
             reads.sort_by_key(|read| read.sent());
-            Some(self.final_state(name, object, &reads))
+            let state = self.final_state(name, object, &reads);
+            // A deposed leader serves its own writes until it steps down. They are lost if no other node has them.
+            let is_deposed = |node| {
+                self.refusing.contains(&node)
+                    && state.behind.iter().any(|it| it.read.node() == node)
+            };
+            let count = reads.len();
+            reads.retain(|read| !is_deposed(read.operation.node()));
+            let of_others = (reads.len() < count).then(|| self.final_state(name, object, &reads));
+            Some(match of_others.filter(|it| it.is_lost && !state.is_lost) {
+                Some(lost) => FinalState { unsettled: state.unsettled, ..lost },
+                None => state,
+            })
         };
         self.objects.iter().filter_map(state).collect()
     }

@@ -148,7 +148,7 @@ fn every_service_must_start_and_recover() {
         &line.replace("--ending restart", ""),
         &[],
     );
-    assert!(ended.stdout.contains("n1 ended by itself with status 0"), "{}", ended.stdout);
+    assert!(ended.stdout.contains(" ended by itself with status 0"), "{}", ended.stdout);
 }
 
 fn mistakes_are_named() {

@@ -70,6 +70,15 @@ fn an_element_that_one_node_has_is_not_lost() {
 }
 
 #[test]
+fn a_write_that_only_a_deposed_leader_had_is_lost() {
+    let found = |after| names(part("set", ReadMode::Linearizable), "n1 add 1; n2 add 2", after);
+    let split = "n1 read null [1]; n2 read null [2]";
+    assert_eq!(found(split), "linearizable: replica-behind");
+    let stepped_down = format!("{split}; n1 read null ?; n2 read null [2]");
+    assert!(found(&stepped_down).contains("lost-element"), "{}", found(&stepped_down));
+}
+
+#[test]
 fn a_read_is_stale_unless_its_node_is_seen_to_stay_behind() {
     let found = |after| names(register(), "n1 write 1; n2 read null null", after);
     assert_eq!(found("n1 read null 1"), "linearizable: stale-read");

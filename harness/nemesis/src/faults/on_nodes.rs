@@ -24,6 +24,8 @@ pub(super) trait NodeAction: fmt::Debug + Clone + Copy + Send + Sync + 'static {
     const ACTED: &'static str;
     /// The result of undoing it: `started again as`.
     const UNDONE: &'static str;
+    /// Whether a node runs again before [`NodeAction::undo`] returns.
+    const ENDS_AT_ONCE: bool = false;
 
     /// Performs the action. Returns the state of the process afterwards.
     fn act(self, node: NodeId, context: &FaultContext<'_>) -> Result<ProcessState, PlatformError>;
@@ -161,6 +163,7 @@ impl<A: NodeAction> ActiveFault for ActiveOnNodes<A> {
         let mut states = BTreeMap::new();
         let mut problems = Vec::new();
         let mut pids = Vec::new();
+        let began = context.now();
         let undone = each_at_once(&self.nodes, |node| self.action.undo(node, context));
         for (node, result) in undone {
             let before = self.before[&node];
@@ -180,7 +183,7 @@ impl<A: NodeAction> ActiveFault for ActiveOnNodes<A> {
                 }
             }
         }
-        record.healed_time = Some(context.now());
+        record.healed_time = Some(if A::ENDS_AT_ONCE { began } else { context.now() });
         let evidence = json!(states);
         if problems.is_empty() {
             Observation::Confirmed {

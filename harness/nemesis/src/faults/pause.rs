@@ -40,6 +40,7 @@ impl NodeAction for Pause {
     const VERB: &'static str = "pause";
     const ACTED: &'static str = "stopped";
     const UNDONE: &'static str = "resumed as";
+    const ENDS_AT_ONCE: bool = true;
 
     fn act(self, node: NodeId, context: &FaultContext<'_>) -> Result<ProcessState, PlatformError> {
         context.platform.process().pause(node)

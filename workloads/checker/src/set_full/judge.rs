@@ -130,7 +130,9 @@ impl Judge<'_, '_> {
 
     /// Checks the origin of an element that was read.
     fn origin(&mut self, element: &Element<'_>, value: &Value, initial: Option<&Initial>) {
-        let Some(found) = element.present else { return };
+        let Some(last) = element.present else { return };
+        // Without an addition, the first read has made the element known.
+        let found = element.known.filter(|_| element.added.is_none()).map_or(last, |known| known.1);
         match initial {
             Some(Initial::Any) => return,
             Some(Initial::Value(Value::List(list))) if list.contains(value) => return,

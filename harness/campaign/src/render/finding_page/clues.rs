@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use logs::pattern::strip_numbers;
+use nemesis::faults::PAUSE;
 use record::{NodeId, refusal};
 use report::log_text::log_text;
 use report::node_log::{self, Level, LineKind, LogLine};
@@ -209,7 +210,14 @@ fn leaders(run: &RecordedRun, end: u64) -> Vec<String> {
     let samples = run.facts.roles.iter().filter(|sample| sample.time <= end);
     let mut changes = Vec::from_iter(samples.map(|sample| {
         let leading = sample.nodes.iter().filter(|(_, role)| role.is_leader());
-        (sample.time, Vec::from_iter(leading.map(|(node, _)| node.to_string())))
+        let leading = Vec::from_iter(leading.map(|(node, _)| node));
+        // A sample has the time of its request, which a paused node answers only after its pause.
+        let pauses = run.faults.iter().filter(|fault| {
+            fault.kind == PAUSE.name && leading.iter().any(|node| fault.targets.contains(node))
+        });
+        let pause = pauses.filter_map(|it| it.until_healed()).find(|it| it.contains(&sample.time));
+        let names = Vec::from_iter(leading.iter().map(ToString::to_string));
+        (pause.map_or(sample.time, |it| it.end), names)
     }));
     changes.dedup_by(|later, earlier| later.1 == earlier.1);
     if changes.first().is_none_or(|(_, nodes)| nodes.len() != 1 || run.info.nodes == 1) {

@@ -5,6 +5,8 @@ use std::ops::Range;
 use report::numbers::FaultWindow;
 use report::words;
 use runner::failure::Failure;
+use workloads::checker::CounterexampleOperation;
+use workloads::history::EventKind;
 
 /// Maximum number of operations in a timeline. A larger counterexample is not drawn.
 const OPERATIONS_MAX: usize = 12;
@@ -30,6 +32,10 @@ pub(super) fn draw_timeline(failure: &Failure, faults: &[FaultWindow]) -> Vec<St
         return Vec::new();
     };
     let wrong = Vec::from_iter(failure.wrong_operations().iter().map(|wrong| wrong.invoke_index));
+    // An example does not have the time at which an operation failed.
+    let end = |it: &CounterexampleOperation| {
+        it.complete_time.or((it.outcome == EventKind::Fail).then_some(it.invoke_time))
+    };
     let of_operations = operations.iter().map(|operation| Bar {
         name: format!(
             "{} {} {}",
@@ -37,8 +43,8 @@ pub(super) fn draw_timeline(failure: &Failure, faults: &[FaultWindow]) -> Vec<St
             operation.node.as_deref().unwrap_or_default(),
             operation.text
         ),
-        time: operation.invoke_time..operation.complete_time.unwrap_or(span.end),
-        sign: if operation.complete_time.is_some() { "=" } else { "?" },
+        time: operation.invoke_time..end(operation).unwrap_or(span.end),
+        sign: if end(operation).is_some() { "=" } else { "?" },
         remark: if wrong.contains(&operation.invoke_index) { "  <- wrong" } else { "" },
     });
     let meanwhile =
