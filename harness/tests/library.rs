@@ -173,7 +173,7 @@ fn a_correct_server_is_valid() {
     let folder = tempfile::tempdir().unwrap();
     let finished = run(&folder, |spec| spec).unwrap();
     finished.assert_valid();
-    assert!(finished.summary().contains("Valid    distinct"), "{}", finished.summary());
+    assert!(finished.summary().contains("Valid    (safe)    distinct"), "{}", finished.summary());
     let metrics = finished.figures().unwrap();
     let outage = format!("longest write outage {}", metrics.write_outage.unwrap());
     assert!(finished.summary().contains(&outage));

@@ -18,6 +18,7 @@
 A method returns its result; a write that has no result returns nothing. Raise `Refused` if an
 operation surely had no effect, and `AnsweredNo` if that refusal is a correct answer. After any
 other exception the outcome of a write is unknown, and the next request gets a new client.
+Use `assert` for an answer that no fault could explain: the run then does not pass.
 
 With `concurrent = true`, instances run in parallel threads, so protect any state that they share.
 """
@@ -32,7 +33,7 @@ from typing import Any, TypedDict
 
 Message = dict[str, Any]
 # The workloads whose writes have no result, whatever a library returns for them.
-_WITHOUT_RESULTS = ("register", "cas-register", "set")
+_WITHOUT_RESULTS = ("register", "cas-register", "hot-key", "kv", "mixed-sizes", "set")
 
 
 class Refused(Exception):
@@ -83,7 +84,7 @@ class Client:
         if method is None:
             raise Refused(f"the client has no method for `{function}`")
         result = method(key, value)
-        if self.workload in _WITHOUT_RESULTS and function in ("write", "cas", "add"):
+        if self.workload in _WITHOUT_RESULTS and function in ("write", "cas", "add", "delete"):
             if function == "cas" and result is False:
                 raise AnsweredNo("it has another value")
             return value
@@ -126,6 +127,7 @@ class _Session:
             return {
                 "type": "info" if may_have_acted else "fail",
                 "error": "no answer in time" if isinstance(error, TimeoutError) else text,
+                "unexpected": isinstance(error, AssertionError),
             }
 
     def close(self) -> None:

@@ -107,6 +107,21 @@ impl Entry {
         self.is_traceback || self.rest.iter().any(|line| is_frame(line))
     }
 
+    /// The lines that say what went wrong: the message and its causes, without frames and lines of source code.
+    pub fn message_lines(&self) -> impl Iterator<Item = &String> {
+        let begins_stack = |line: &String| {
+            is_frame(line)
+                || line.trim_start().starts_with("File \"")
+                || line.starts_with("goroutine ")
+                || line == GO_RUNTIME_STACK
+                || line.ends_with("tack backtrace:")
+        };
+        let own = self.rest.iter().take_while(|line| !line.starts_with(CONTEXT));
+        let message = own.clone().take_while(move |line| !begins_stack(line));
+        let causes = own.filter(|line| cause_in(line).is_some());
+        [&self.first.text].into_iter().chain(&self.further_message).chain(message).chain(causes)
+    }
+
     /// Whether `line` stands between the braces in which Node.js lists the properties of an error. The
     /// name of a property, such as `[error]`, is no log level.
     fn has_property(&self, line: &str) -> bool {

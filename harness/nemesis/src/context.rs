@@ -169,6 +169,11 @@ pub trait NodeControl: Send + Sync {
     /// While excused, errors in this node's log are expected and count as no finding.
     fn excuse_errors(&self, _node: NodeId, _excused: bool) {}
 
+    /// Begins to excuse the errors of a node whose files get damaged. The node may refuse them in any way.
+    fn excuse_damage(&self, node: NodeId) {
+        self.excuse_errors(node, true);
+    }
+
     /// Notes that this node runs on after errors of its disk. Until its next start it may log errors
     /// and give up, and neither is a finding.
     fn outlived_disk_errors(&self, _node: NodeId) {}

@@ -11,6 +11,7 @@ use workloads::checker::{Anomaly, Check, Counterexample, CounterexampleOperation
 
 use crate::analysis::Judged;
 use crate::assertions::Assertions;
+use crate::checklist::Claim;
 use crate::exit_code::Exit;
 use crate::metrics::{Metrics, Recording};
 use crate::numbers::RecoveryOutcome;
@@ -201,17 +202,19 @@ pub fn check_text(check: &Check, colour: Colour) -> String {
     )
 }
 
-/// A line for each check that did not pass, and then one line with the names of the other checks.
+/// A line for each check that did not pass, and then the names of the other checks, in one line for each claim.
 fn checks_lines(checks: &[Check], colour: Colour) -> Vec<String> {
     let (passed, others): (Vec<_>, Vec<_>) =
         checks.iter().partition(|check| check.verdict == Verdict::Valid);
     let mut lines = Vec::from_iter(others.iter().map(|check| check_text(check, colour)));
     // Several workloads of a run may have checks of the same name.
     let mut seen = BTreeSet::new();
-    let names = Vec::from_iter(passed.iter().map(|it| &*it.name).filter(|it| seen.insert(*it)));
-    if !names.is_empty() {
-        let word = colour.verdict(Verdict::Valid, verdict_word(Verdict::Valid));
-        lines.push(format!("{word}    {}", one_line(&names.join(", "))));
+    let mut names = Vec::from_iter(passed.iter().map(|it| &*it.name).filter(|it| seen.insert(*it)));
+    names.sort_by_key(|name| Claim::of(name));
+    let word = colour.verdict(Verdict::Valid, verdict_word(Verdict::Valid));
+    for names in names.chunk_by(|one, other| Claim::of(one) == Claim::of(other)) {
+        let claim = format!("({})", Claim::of(names[0]).name());
+        lines.push(format!("{word}    {claim:9} {}", one_line(&names.join(", "))));
     }
     lines
 }
@@ -320,7 +323,9 @@ mod tests {
 
                 verdict     Valid (exit code 0)
                 result      Linearizable: 100 operations
-                checks      Valid    linearizable, complete, faults, exercised-under-fault, crash
+                checks      Valid    (safe)    linearizable
+                            Valid    (alive)   crash
+                            Valid    (tested)  complete, faults, exercised-under-fault
                 faults      1 partition on 5 nodes in 10 s
                 available   96.0 % of reads succeeded
                 recovery    longest recovery after a heal 10 ms
@@ -359,7 +364,8 @@ mod tests {
                 verdict     Invalid, did not recover (exit code 1)
                 result      Not linearizable: a history of 100 operations
                 checks      Invalid  linearizable: a read was stale
-                            Valid    complete, faults, exercised-under-fault, crash
+                            Valid    (alive)   crash
+                            Valid    (tested)  complete, faults, exercised-under-fault
                 faults      1 partition on 5 nodes in 10 s
                 available   96.0 % of reads succeeded
                 recovery    not recovered 10 s after the last heal

@@ -45,6 +45,8 @@ pub enum Change {
     DiskFails {
         errno: i32,
     },
+    /// The disk fault damages or removes a file of the node.
+    FileDamaged,
     DiskFaultEnded,
     /// The process runs on after its disk has failed. It may still give up: RocksDB, for example, keeps the error
     /// of a flush and returns it for the next write.

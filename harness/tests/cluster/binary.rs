@@ -282,7 +282,7 @@ impl Drop for Running<'_> {
 /// Exit status and output of the binary.
 #[derive(Debug)]
 pub(crate) struct Ended {
-    status: ExitStatus,
+    pub(crate) status: ExitStatus,
     pub(crate) stdout: String,
     pub(crate) stderr: String,
     /// What the terminal summary of a run leaves to `results.json`: a line for each check, the counts of

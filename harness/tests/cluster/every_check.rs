@@ -78,6 +78,7 @@ fn table() -> Vec<Row> {
         row("exercised", None, REFUSES, HEALTHY),
         row("expiry", None, leases, leases),
         row("final-reads", None, REFUSES, HEALTHY),
+        row("serving", Some(Elsewhere("claims::garbles")), CutOff, HEALTHY),
         row("complete", None, Nodes("crashes", "--nodes 1 --rate 30 --stop-at-crash"), HEALTHY),
         row("faults", None, REFUSES, HEALTHY),
         row("exercised-under-fault", None, REFUSES, HEALTHY),

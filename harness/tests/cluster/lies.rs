@@ -20,7 +20,7 @@ const CASES: &[Case] = &[
         &[CLOCKS, "--fsync=off"],
         0,
         &[
-            "Valid    linearizable, set-full, exercised, durability, final-reads, terms",
+            "Valid    (safe)    linearizable, set-full, durability, terms",
             "faults      1 clock-jump fault on 3 nodes",
             "(3 lines read)",
             "succeeded, on n1, n2 and n3",
@@ -138,6 +138,7 @@ fn with_adapter_file(switch: &str, line: &str) -> TestFolder {
     };
     let adapter = format!(
         "workloads = ['set']\n\
+         cluster.failover = false\n\
          {line}\n\
          node.start = ['sh', '-c', '{script}', 'sh', {program:?}, 'liar', '{switch}', '{{number}}', '{{ip}}']\n\
          client.run = [{program:?}, 'liar', '{switch}']\n"
@@ -147,8 +148,7 @@ fn with_adapter_file(switch: &str, line: &str) -> TestFolder {
 }
 
 fn run(&(_, switch, options, code, texts): &Case) {
-    let line = if switch == "only-leader-serves" { "cluster.failover = false" } else { "" };
-    let dir = with_adapter_file(switch, line);
+    let dir = with_adapter_file(switch, "");
     let recovery_limit = if code == 0 { "30s" } else { "3s" };
     let arguments = format!(
         "--system=command --adapter=liar.toml --platform=namespaces --workload=set --nodes=3 --keys=1 \

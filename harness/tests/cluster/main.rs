@@ -20,6 +20,7 @@ mod bad_input;
 mod bench;
 mod binary;
 mod bugs;
+mod claims;
 mod combined;
 mod compose;
 mod containers;
@@ -126,6 +127,7 @@ fn tests() -> Vec<test_runner::Test> {
         scripts::tests(),
         examples::tests(),
         controls::tests(),
+        claims::tests(),
         defaults::tests(),
         doctor::tests(),
         metrics::tests(),

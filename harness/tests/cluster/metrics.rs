@@ -118,9 +118,10 @@ fn recovery_counts_from_the_heal() {
 
 fn service_must_return_to_its_level() {
     let options = "--time-limit=7s; --recovery-limit=2s; --step=2s for 1s: pause all";
-    for (script, rate, lack) in [("degrades", 60, "level"), ("slows", 10, "speed")] {
-        let dir = run(script, &format!("{options}; --rate={rate}"), 3);
-        let summary = recorded_run::results(&dir.only_run().0).expect("results").summary;
+    // The errors of the first script also fail the check `serving`.
+    for (script, rate, lack, code) in [("degrades", 60, "level", 1), ("slows", 10, "speed", 3)] {
+        let dir = run(script, &format!("{options}; --rate={rate}"), code);
+        let summary = recorded_run::results(&dir.only_run().0).expect("results").recovery.summary;
         assert!(summary.contains(&format!("service has not returned to its {lack}")), "{summary}");
     }
 }

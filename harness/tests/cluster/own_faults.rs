@@ -25,8 +25,14 @@ name = "greet"
 run = ["bash", "-c", "echo > /dev/tcp/{{ leader.ip }}/{{ leader.port }}"]
 [[fault]]
 name = "needs n1"
+install = ["touch", "/tmp/broken"]
+heal = ["bash", "-c", "echo > /dev/tcp/n1/7000 && rm /tmp/broken"]
+probe = ["test", "-e", "/tmp/broken"]
+sealed = true
+[[fault]]
+name = "nothing"
 install = ["true"]
-heal = ["bash", "-c", "echo > /dev/tcp/n1/7000"]
+heal = ["true"]
 sealed = true
 [[fault]]
 name = "typo"
@@ -69,6 +75,7 @@ fn a_wrong_command_never_acts() {
     let ended = with("typo", 2);
     assert!(ended.stdout.contains("no-such-program"), "{}", ended.stdout);
     assert_eq!(dir.only_run().faults()[0]["outcome"], "indeterminate");
+    assert!(with("nothing", 2).stdout.contains("`probe = [...]`"));
     assert!(with("gret", 254).stderr.contains("hint: one of \"greet\""));
     assert!(with("remote", 254).stderr.contains("sealed = false"));
 }

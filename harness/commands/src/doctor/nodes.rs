@@ -176,9 +176,19 @@ pub(super) fn check_own_faults(checklist: &mut Checklist, trial: &Trial) -> Resu
                 })?;
                 return trial.await_all().map(|()| output);
             };
-            let installed = run_command("install", &fault.install);
+            let probe = |is_broken: bool| match &fault.probe[..] {
+                [_, ..] if run_command("probe", &fault.probe).is_ok() != is_broken => {
+                    let seen =
+                        if is_broken { "failed after `install`" } else { "succeeded after `heal`" };
+                    Err(Failure::new(format!("fault.probe {seen}"))
+                        .with_hint("`probe` must exit with 0 while the fault acts, and only then"))
+                }
+                _ => Ok(()),
+            };
+            let installed = run_command("install", &fault.install).and_then(|()| probe(true));
             // A command that failed may have broken something all the same.
             installed.and(run_command("heal", &fault.heal))?;
+            probe(false)?;
             trial
                 .await_all()
                 .map_err(|failure| failure.with_hint("`heal` must undo all that `install` did"))?;

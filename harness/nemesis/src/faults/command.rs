@@ -24,8 +24,9 @@ How: each [[fault]] of the adapter file has a name; see docs/reference/adapter-f
 picks one, and a step may name one as its variant. An administrative command is given for a \
 random node that answers, again every 100 to 500 ms until the fault heals, and after that until \
 it has succeeded once. Any other has two commands, install and heal, which must end within 30 s.
-Evidence: the command ends with status 0. The record has a part of its output. The command itself \
-must check that its fault has an effect, and exit with another status if not.
+Evidence: the command ends with status 0. The record has a part of its output. After install, the \
+fault's probe must succeed, and before install and after heal it must fail. A fault without a probe \
+counts only if clients saw errors or slower answers.
 Finds: depends on the command. Meant for the specific weaknesses of a system, such as a crash \
 during a defragmentation, and for clusters that the harness does not run (--system external).",
     nodes_min: 1,
@@ -34,6 +35,8 @@ during a defragmentation, and for clusters that the harness does not run (--syst
     variants: |_| vec![Arc::new(Command(ANY.to_owned())) as Arc<dyn Fault>],
 };
 
+/// The parameter that is true in the record of a fault whose effect only the history can show.
+pub const WITHOUT_PROBE: &str = "without_probe";
 /// The variant that draws one of the commands.
 const ANY: &str = "any";
 /// Time limit of a command.
@@ -115,9 +118,22 @@ impl Fault for Command {
             return administrative::install(context, &fault.name, rng, record);
         };
         let hint = if is_simulated && !fault.is_drawn_simulated() { SIMULATED_HINT } else { "" };
-        record.parameters = json!({ "name": fault.name });
+        record.parameters = json!({ "name": fault.name, WITHOUT_PROBE: commands.probe.is_empty() });
+        let was_broken = probe(&commands);
         record.installed_time = Some(context.now());
-        let mut seen = perform(&commands.install);
+        let mut seen = match (perform(&commands.install), was_broken) {
+            (Observation::Confirmed { evidence, .. }, Some(true)) => {
+                let reason = "its probe succeeded before `install` too".to_owned();
+                Observation::Unconfirmed { reason, evidence }
+            }
+            (Observation::Confirmed { .. }, Some(false)) => perform(&commands.probe),
+            (seen, _) => seen,
+        };
+        // Such a probe says nothing about the heal either.
+        let commands = match was_broken {
+            Some(true) => FaultCommand { probe: Vec::new(), ..commands },
+            _ => commands,
+        };
         if let Observation::Unconfirmed { reason, .. } = &mut seen {
             reason.push_str(hint);
         }
@@ -139,7 +155,13 @@ impl ActiveFault for Broken {
             let all_serve = || context.nodes.iter().all(|&node| context.control.serves(node));
             StopFlag::default().wait_until(START_TIMEOUT, all_serve);
         }
-        let seen = perform(&self.commands.heal);
+        let seen = match perform(&self.commands.heal) {
+            Observation::Confirmed { evidence, .. } if probe(&self.commands) == Some(true) => {
+                let reason = "its probe still succeeds after `heal`".to_owned();
+                Observation::Unconfirmed { reason, evidence }
+            }
+            seen => seen,
+        };
         record.heal_failure = None;
         if let Observation::Unconfirmed { reason, .. } = &seen {
             // The command may need a node that another fault has taken.
@@ -152,6 +174,12 @@ impl ActiveFault for Broken {
         record.healed_time = Some(context.now());
         seen
     }
+}
+
+/// Whether the probe of a fault finds something broken. `None` without a probe.
+fn probe(commands: &FaultCommand) -> Option<bool> {
+    let succeeds = || matches!(perform(&commands.probe), Observation::Confirmed { .. });
+    (!commands.probe.is_empty()).then(succeeds)
 }
 
 /// Runs a command to its end. The record names only its program, because arguments may be passwords.

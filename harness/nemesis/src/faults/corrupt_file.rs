@@ -30,7 +30,7 @@ How: the nodes are killed, and one random file in each data directory is damaged
 bit is flipped, or the end is cut off at a random place. Half of the time each file is equally \
 likely, and otherwise each byte; parts with only zeros are avoided. Files that changed within the \
 last two seconds are spared, because lost records at the end of a log look like a torn write. \
-Then the nodes are started. A node may refuse to start or exit later, and may log errors while \
+Then the nodes are started. A node may refuse the file in any way but SIGSEGV or SIGBUS while \
 the fault lasts. When the fault heals, the node is killed if it runs, the same bit or end is \
 restored unless the node has written or removed the file since, and the node is started again. A \
 node that refuses to start both times stays down; the cluster then does not recover.
@@ -126,7 +126,7 @@ impl Fault for CorruptFile {
         for (node, disk) in disks {
             let process = context.platform.process();
             let damaged = process.kill(node).and_then(|_| disk.damage(self.kind, rng));
-            context.control.excuse_errors(node, true);
+            context.control.excuse_damage(node);
             let restarted = context.control.restart(node);
             let damage = match (damaged, restarted) {
                 (Err(error), _) | (_, Err(error)) => {

@@ -110,7 +110,7 @@ impl Fault for LostCopy {
         problems.extend(kill(rest, context));
         let loss = baseline.and_then(|baseline| disk.lose_data(self.kind, &baseline, rng));
         let loss = loss.map_err(|error| problems.push(format!("{damaged}: {error}"))).ok();
-        context.control.excuse_errors(damaged, true);
+        context.control.excuse_damage(damaged);
         problems.extend(start(&[lagging, &[damaged][..]].concat(), context));
         let reaction = describe_reaction(damaged, context, Instant::now() + START_TIMEOUT);
 

@@ -90,7 +90,7 @@ pub(crate) use client_pause::CLIENT_PAUSE;
 pub(crate) use clock_drift::CLOCK_DRIFT;
 pub(crate) use clock_jump::CLOCK_JUMP;
 pub(crate) use clock_strobe::CLOCK_STROBE;
-pub use command::{COMMAND, check_command, named_command};
+pub use command::{COMMAND, WITHOUT_PROBE, check_command, named_command};
 pub use corrupt::CORRUPT;
 pub(crate) use corrupt_file::CORRUPT_FILE;
 pub(crate) use crash_loop::CRASH_LOOP;

@@ -72,7 +72,7 @@ impl Fault for RunningDamage {
         let mut evidence = BTreeMap::new();
         let (mut victims, mut sentences, mut problems) = (Vec::new(), Vec::new(), Vec::new());
         for (node, disk) in disks {
-            context.control.excuse_errors(node, true);
+            context.control.excuse_damage(node);
             let mut victim = Victim { node, disk, rot: BitRot::default() };
             let flipped = victim.flip(self.bits, context, rng);
             match (flipped, describe(&victim.rot)) {

@@ -43,7 +43,7 @@ impl Flips {
         });
         let file = file.ok_or_else(|| format!("{node} has no state file"))?;
         let damage = disk.flip_bit(file, rng).map_err(|error| format!("{node}: {error}"))?;
-        context.control.excuse_errors(node, true);
+        context.control.excuse_damage(node);
         self.0.insert(node, Flip { disk, damage });
         Ok(())
     }

@@ -9,6 +9,7 @@ use crate::run_checks::{self, RunData};
 #[derive(Debug, Clone, Copy)]
 pub struct RunCheck {
     pub name: &'static str,
+    pub claim: Claim,
     pub listed: Listed,
     /// What holds if the check is valid, as a sentence.
     pub guarantee: &'static str,
@@ -17,6 +18,31 @@ pub struct RunCheck {
     pub title: Option<&'static str>,
     pub when_unknown: WhenUnknown,
     pub(crate) made: Made,
+}
+
+/// One of the four things that exit code 0 claims. `docs/concepts/claims.md` explains them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Claim {
+    Safe,
+    Serving,
+    Alive,
+    Tested,
+}
+
+impl Claim {
+    /// The claim that the check with this name supports. The checks of a history are about safety.
+    pub fn of(check: &str) -> Claim {
+        super::row(check).map_or(Claim::Safe, |row| row.claim)
+    }
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Claim::Safe => "safe",
+            Claim::Serving => "serving",
+            Claim::Alive => "alive",
+            Claim::Tested => "tested",
+        }
+    }
 }
 
 /// Which runs have a check in their list.
@@ -65,6 +91,8 @@ pub struct RunTraits {
     /// Whether it is known which reads of a workload show which writes.
     pub has_visible_writes: bool,
     pub has_faults: bool,
+    /// Whether the run overloads the system on purpose, to measure its rate.
+    pub measures_rate: bool,
     /// Whether the harness starts the nodes.
     pub runs_nodes: bool,
     pub is_simulated: bool,
@@ -98,6 +126,7 @@ table! {
     OF_RUN:
 
     DURABILITY = "durability" {
+        claim: Claim::Safe,
         listed: Listed::If(|run| run.has_visible_writes),
         guarantee: "In the end, every acknowledged write is on every node.",
         title: None,
@@ -105,6 +134,7 @@ table! {
         made: Made::ByRunner,
     }
     EXERCISED = "exercised" {
+        claim: Claim::Tested,
         listed: Listed::If(|run| run.has_required_operations),
         guarantee: "Each kind of operation succeeds before the last fault ends.",
         title: None,
@@ -112,6 +142,7 @@ table! {
         made: Made::ByRunner,
     }
     FINAL_READS = "final-reads" {
+        claim: Claim::Serving,
         listed: Listed::If(|run| run.has_clients),
         guarantee: "Each final read succeeds.",
         title: None,
@@ -119,7 +150,16 @@ table! {
         when_unknown: WhenUnknown::UndecidedIfStopped,
         made: Made::ByRunner,
     }
+    SERVING = "serving" {
+        claim: Claim::Serving,
+        listed: Listed::If(|run| run.has_clients && !run.measures_rate),
+        guarantee: "A fault, an election, an overload or the adapter file explains each repeated error.",
+        title: Some("Unexplained errors{on}"),
+        when_unknown: WhenUnknown::NothingTested,
+        made: Made::ByRunner,
+    }
     COMMANDS = "commands" {
+        claim: Claim::Safe,
         listed: Listed::If(|run| !run.has_clients),
         guarantee: "Every test command that ends by itself exits with 0.",
         title: Some("Failed test command"),
@@ -127,6 +167,7 @@ table! {
         made: Made::ByRunner,
     }
     CLIENTS = "clients" {
+        claim: Claim::Tested,
         listed: Listed::If(|run| run.has_client_programs),
         guarantee: "The client programs keep running, and print only replies.",
         title: None,
@@ -134,6 +175,7 @@ table! {
         made: Made::ByRunner,
     }
     COMPLETE = "complete" {
+        claim: Claim::Tested,
         listed: Listed::If(|_| true),
         guarantee: "The run comes to its end.",
         title: None,
@@ -141,6 +183,7 @@ table! {
         made: Made::FromFiles(run_checks::complete),
     }
     ASSERTIONS = "assertions" {
+        claim: Claim::Safe,
         listed: Listed::If(|run| !run.has_clients),
         guarantee: "The assertions inside the nodes and the client programs hold.",
         title: Some("Failed assertion"),
@@ -148,6 +191,7 @@ table! {
         made: Made::FromFiles(run_checks::assertions),
     }
     FAULTS = "faults" {
+        claim: Claim::Tested,
         listed: Listed::If(|_| true),
         guarantee: "Each requested fault has a confirmed effect.",
         title: None,
@@ -155,6 +199,7 @@ table! {
         made: Made::FromFiles(run_checks::faults),
     }
     EXERCISED_UNDER_FAULT = "exercised-under-fault" {
+        claim: Claim::Tested,
         listed: Listed::If(|run| run.has_faults),
         guarantee: "Operations run during each kind of fault, and one succeeds from then on.",
         title: None,
@@ -162,6 +207,7 @@ table! {
         made: Made::FromFiles(run_checks::under_fault),
     }
     BASELINE = "baseline" {
+        claim: Claim::Serving,
         listed: Listed::If(|run| run.has_faults && run.has_clients),
         guarantee: "Operations succeed before the first fault, or are fast at the end.",
         title: None,
@@ -169,6 +215,7 @@ table! {
         made: Made::FromFiles(run_checks::baseline),
     }
     EVENTS = "events" {
+        claim: Claim::Tested,
         listed: Listed::If(|run| run.has_near_steps && run.is_simulated),
         guarantee: "Each step fires at its own event.",
         title: None,
@@ -176,14 +223,16 @@ table! {
         made: Made::ByRunner,
     }
     CRASH = "crash" {
+        claim: Claim::Alive,
         listed: Listed::If(|run| run.runs_nodes),
-        guarantee: "Nodes keep running, and log no panic or unexpected error.",
+        guarantee: "Nodes keep running, and log no panic and no forbidden error.",
         title: Some("Crash{of}"),
         // A node may have crashed by itself.
         when_unknown: WhenUnknown::Undecided,
         made: Made::FromFiles(run_checks::crash),
     }
     PROGRESS = "progress" {
+        claim: Claim::Alive,
         listed: Listed::If(|run| run.is_simulated),
         guarantee: "No node burns CPU time without making progress.",
         title: Some("Endless loop{place}{on}"),
@@ -191,6 +240,7 @@ table! {
         made: Made::ByRunner,
     }
     ENDS = "ends" {
+        claim: Claim::Alive,
         listed: Listed::If(|run| run.has_services),
         guarantee: "Only the services that may finish end by themselves.",
         title: None,
@@ -199,6 +249,7 @@ table! {
         made: Made::ByRunner,
     }
     TERMS = "terms" {
+        claim: Claim::Safe,
         listed: Listed::If(|run| run.has_clients && run.may_have_true_terms),
         guarantee: "A term has at most one leader.",
         title: Some("Two leaders of one term"),
@@ -206,13 +257,15 @@ table! {
         made: Made::ByRunner,
     }
     REPLICAS = "replicas" {
+        claim: Claim::Safe,
         listed: Listed::If(|run| run.has_comparable_replicas),
-        guarantee: "Nodes at the same log position have the same state.",
+        guarantee: "Nodes reach the same log position, and have the same state there.",
         title: Some("Replicas differ"),
         when_unknown: WhenUnknown::NothingTested,
         made: Made::ByRunner,
     }
     CLUSTER = "cluster" {
+        claim: Claim::Tested,
         listed: Listed::If(|run| run.has_clients && run.has_unproved_cluster),
         guarantee: "The nodes form one cluster, which shares its data.",
         title: None,
@@ -221,6 +274,7 @@ table! {
         made: Made::ByRunner,
     }
     LEADERS = "leaders" {
+        claim: Claim::Tested,
         listed: Listed::If(|run| run.reads_under_each_leader),
         guarantee: "Each node serves the final reads as the leader.",
         title: None,
@@ -228,6 +282,7 @@ table! {
         made: Made::ByRunner,
     }
     UPGRADE = "upgrade" {
+        claim: Claim::Tested,
         listed: Listed::If(|run| run.has_upgrade),
         guarantee: "Restarted nodes run the other version.",
         title: None,
@@ -235,6 +290,7 @@ table! {
         made: Made::ByRunner,
     }
     CONTROL = "control" {
+        claim: Claim::Tested,
         listed: Listed::If(|run| run.needs_control),
         guarantee: "The test notices a cluster that is broken on purpose.",
         title: None,
@@ -242,6 +298,7 @@ table! {
         made: Made::ByRunner,
     }
     AGREEMENT = "agree" {
+        claim: Claim::Safe,
         listed: Listed::ForEach(|run| &run.agreement_rules),
         guarantee: "All nodes, across their restarts, log the same value for a key.",
         title: Some("Nodes disagree"),
@@ -249,6 +306,7 @@ table! {
         made: Made::ByRunner,
     }
     LIMIT = "limit" {
+        claim: Claim::Serving,
         listed: Listed::ForEach(|run| &run.limits),
         guarantee: "The system serves within its limits.",
         title: Some("Missed {check}"),
@@ -256,6 +314,7 @@ table! {
         made: Made::FromFiles(run_checks::limits),
     }
     EXPIRY = "expiry" {
+        claim: Claim::Tested,
         listed: Listed::Never,
         guarantee: "A paused holder acts after another client has got its lock.",
         title: None,
@@ -263,6 +322,7 @@ table! {
         made: Made::ByRunner,
     }
     RATE_PROBE = "rate-probe" {
+        claim: Claim::Tested,
         listed: Listed::Never,
         guarantee: "The run that measures the rate has no failure.",
         title: None,
@@ -270,6 +330,7 @@ table! {
         made: Made::ByRunner,
     }
     STARVED = "starved" {
+        claim: Claim::Tested,
         listed: Listed::Never,
         guarantee: "Breakwater has enough CPU time to measure the recovery.",
         title: None,
@@ -278,6 +339,7 @@ table! {
         made: Made::Last,
     }
     DISK_SPACE = "disk-space" {
+        claim: Claim::Tested,
         listed: Listed::Never,
         guarantee: "The machine's disk has room for the run.",
         title: None,
@@ -286,6 +348,7 @@ table! {
         made: Made::Last,
     }
     TRACED = "traced" {
+        claim: Claim::Tested,
         listed: Listed::Never,
         guarantee: "No tracer disturbs the nodes of a real run.",
         title: None,
@@ -299,6 +362,7 @@ table! {
     OF_CLUSTER:
 
     START = "start" {
+        claim: Claim::Alive,
         listed: Listed::Never,
         guarantee: "The cluster starts with every setting that its adapter file offers.",
         title: Some("No start{of}"),
@@ -306,6 +370,7 @@ table! {
         made: Made::ByRunner,
     }
     RECOVERY = "recovery" {
+        claim: Claim::Serving,
         listed: Listed::Never,
         guarantee: "After the last fault, every node serves clients again and catches up.",
         title: Some("No recovery{of}"),

@@ -1,6 +1,7 @@
 //! Checks the history of a run with the checkers of its workloads, and with the check `durability`.
 
 pub mod exercised;
+pub(in crate::run) mod serving;
 pub mod test_commands;
 
 use check::anomalies::{self, History};

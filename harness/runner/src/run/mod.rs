@@ -411,7 +411,8 @@ fn print_results(options: &ResolvedRun, judged: &Judged<'_>, run: &Run) {
         let summary = story::shown::summary(run, judged, &path);
         let next = next_steps(options, judged.results.exit(), run.folder());
         let stacks = detection::stacks::advice(run, &options.spec);
-        output::result(&format!("{summary}{stacks}{next}\n"));
+        let remedies = detection::remedies::advice(run, &options.spec);
+        output::result(&format!("{summary}{stacks}{remedies}{next}\n"));
     }
 }
 

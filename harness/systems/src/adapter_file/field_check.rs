@@ -196,7 +196,7 @@ fn faults(adapter: &Adapter) -> Result<(), Mistake> {
             require(!fault.install.is_empty() && !fault.heal.is_empty(), &field, &reason)?;
             continue;
         }
-        let is_alone = fault.install.is_empty() && fault.heal.is_empty();
+        let is_alone = fault.install.is_empty() && fault.heal.is_empty() && fault.probe.is_empty();
         let reason = "a fault has either install and heal, or run, or protocol";
         require(is_alone && fault.protocol == fault.run.is_empty(), &field, reason)?;
         let is_word = !name.is_empty() && name != "any" && !name.contains(char::is_whitespace);

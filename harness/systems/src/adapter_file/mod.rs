@@ -55,7 +55,7 @@ pub use self::own_fault::OwnFault;
 use self::own_workload::{CustomWorkload, WorkloadSection};
 pub use self::private_values::{settings_in, strings_in};
 pub use self::run_options::{name_in, run_options_in};
-pub use self::sections::{ExternalNodes, HuntRanges, LogRules};
+pub use self::sections::{ExternalNodes, HuntRanges, LogRules, pattern_for};
 use self::services::ServiceSection;
 use crate::access::{Login, Tls};
 use crate::own_load::{Images, OwnLoad};
@@ -174,10 +174,12 @@ struct Facts {
 pub struct FaultCommand {
     /// Name of the fault.
     pub name: String,
-    /// Program and arguments that break something; status 0 confirms that it is broken.
+    /// Program and arguments that break something.
     pub install: Vec<String>,
     /// Program and arguments that repair it; status 0 confirms that it is repaired.
     pub heal: Vec<String>,
+    /// Program and arguments that exit with 0 only while it is broken; empty if the fault has no probe.
+    pub probe: Vec<String>,
 }
 
 /// An invalid adapter file.
@@ -574,6 +576,11 @@ impl Adapter {
     /// Whether the adapter file has a command that prints the digest of a replica.
     pub fn has_digest(&self) -> bool {
         !self.replica.digest.is_empty()
+    }
+
+    /// Whether `client.expected` declares this error of an operation.
+    pub fn expects_error(&self, error: &str) -> bool {
+        self.client.expected.iter().any(|pattern| pattern.0.is_match(error))
     }
 
     /// Whether the nodes report their states, so that replicas can be compared.

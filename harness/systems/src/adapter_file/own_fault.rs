@@ -51,6 +51,7 @@ pub(super) fn all(adapter: &Adapter) -> Result<Vec<OwnFault>, Mistake> {
                 install: scope
                     .render_command(&format!("fault[{index}].install"), &fault.install)?,
                 heal: scope.render_command(&format!("fault[{index}].heal"), &fault.heal)?,
+                probe: scope.render_command(&format!("fault[{index}].probe"), &fault.probe)?,
             })
         };
         Ok(OwnFault { works_simulated: fault.simulated.or(own.works_simulated), ..own })

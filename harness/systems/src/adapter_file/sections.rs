@@ -237,6 +237,8 @@ pub(crate) struct Client {
     pub(crate) settle: Option<Duration>,
     pub(crate) follow_leader: bool,
     pub(crate) true_terms: Option<bool>,
+    /// The errors that a healthy system may give at any time.
+    pub(crate) expected: Vec<Pattern>,
     /// Whether the program takes requests with ids and timeouts, several at a time.
     pub(crate) concurrent: bool,
     pub(crate) services: Vec<String>,
@@ -353,6 +355,7 @@ pub struct LogRules {
 #[serde(rename_all = "kebab-case")]
 enum Errors {
     #[default]
+    Allowed,
     UnderFaults,
     Never,
 }
@@ -381,6 +384,11 @@ impl LogRules {
     /// The rules of `[logs.agree]`, by their names.
     pub fn agreement_rules(&self) -> &BTreeMap<String, AgreementRule> {
         &self.agree
+    }
+
+    /// Whether a logged error is only a clue, and never a violation.
+    pub fn allows_errors(&self) -> bool {
+        self.errors == Errors::Allowed
     }
 
     /// Whether the system keeps the level of errors for defects and failed disks.
@@ -421,6 +429,8 @@ pub(crate) struct Fault {
     #[serde(default)]
     pub(crate) heal: Command,
     #[serde(default)]
+    pub(crate) probe: Command,
+    #[serde(default)]
     pub(crate) run: Command,
     /// Whether the fault is the protocol's own command of this name.
     #[serde(default)]
@@ -448,6 +458,17 @@ pub(crate) struct Scalar {
     pub(crate) is_string: bool,
     /// Whether the text is literal, and not a template.
     pub(crate) is_literal: bool,
+}
+
+/// A TOML string with a regular expression for the beginning of `message`, in which any word may stand for a number or
+/// a `#`. `None` unless it matches `example`.
+pub fn pattern_for(message: &str, example: &str) -> Option<String> {
+    const LENGTH_MAX: usize = 200;
+    let start = String::from_iter(message.chars().take_while(|it| *it != '\n').take(LENGTH_MAX));
+    let numbers = Regex::new(r"[\d#]+").expect("the pattern is right");
+    let pattern = Vec::from_iter(numbers.split(&start).map(regex::escape)).join(r"\S+");
+    let is_right = !pattern.is_empty() && Regex::new(&pattern).ok()?.is_match(example);
+    is_right.then(|| toml::Value::String(pattern).to_string())
 }
 
 impl TryFrom<String> for Pattern {

@@ -108,6 +108,7 @@ pub(super) fn check(adapter: &Adapter) -> Result<Named, Mistake> {
     for (index, fault) in adapter.faults.iter().enumerate() {
         checker.command(&machine, &format!("fault[{index}].install"), &fault.install)?;
         checker.command(&machine, &format!("fault[{index}].heal"), &fault.heal)?;
+        checker.command(&machine, &format!("fault[{index}].probe"), &fault.probe)?;
         checker.live_command(&operator, &format!("fault[{index}].run"), &fault.run)?;
     }
     let named = checker.named.clone();

@@ -293,6 +293,10 @@ fn completion_of(invocation: &Invocation, reply: Reply) -> Result<Completion, Fa
             let f = invocation.f;
             return Err(Failure::in_doubt(format!("{ANSWERED} {f} by `ok` without `value`")));
         }
+        _ if reply.unexpected == Some(true) => {
+            let (f, error) = (invocation.f, reply.error.unwrap_or_default());
+            return Err(Failure::in_doubt(format!("{ANSWERED} {f} as unexpected: {error}")));
+        }
         (ReplyKind::Fail | ReplyKind::Info, _) => invocation.value.clone(),
     };
     if reply.kind == ReplyKind::Fail && reply.served == Some(true) {

@@ -222,6 +222,9 @@ pub(super) struct Reply {
     /// In a `fail`: whether it is a correct "no" of the system.
     #[serde(default, deserialize_with = "if_it_fits")]
     pub(super) served: Option<bool>,
+    /// In a `fail` or `info`: whether the program has found the node's answer impossible.
+    #[serde(default, deserialize_with = "if_it_fits")]
+    pub(super) unexpected: Option<bool>,
     /// In a status: whether the node believes that it leads.
     #[serde(default)]
     pub(super) leads: bool,

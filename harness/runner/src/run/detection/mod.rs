@@ -14,14 +14,17 @@
 //! | `nodes.rs` | the failures of the nodes, with their times |
 //! | `causes.rs` | links failed recoveries and missed limits to the crash that caused them |
 //! | `evidence.rs` | adds the inconclusive checks and the conditions of the run |
+//! | `remedies.rs` | shows the lines of the adapter file that would allow a failure |
 //! | `stacks.rs` | shows the stacks of crashes, or the command that records them |
 
 pub mod causes;
 pub mod evidence;
 mod history;
 mod nodes;
+pub(in crate::run) mod remedies;
 pub mod stacks;
 
+use report::checklist::SERVING;
 use report::exit_code::Exit;
 use report::results::Results;
 use workloads::checker::Verdict;
@@ -29,7 +32,7 @@ use workloads::checker::Verdict;
 use self::history::of_check;
 use super::recorded::Run;
 use crate::failure::{COMMANDS, CRASH, DURABILITY, Failure, SPIN, is_history_check};
-use crate::run::judging::test_commands;
+use crate::run::judging::{serving, test_commands};
 
 pub(in crate::run) fn has_failed(results: &Results) -> bool {
     matches!(results.exit(), Exit::Invalid | Exit::NotRecovered)
@@ -55,6 +58,9 @@ pub(in crate::run) fn judge(run: &Run) -> Vec<Failure> {
             if !own.is_empty() {
                 all.extend(history::failures(&own, part, recorded));
             }
+        }
+        for check in invalid.extract_if(.., |check| check.name == SERVING) {
+            all.extend(serving::failures(check, &recorded.events));
         }
         if invalid.iter().any(|check| check.name == COMMANDS) {
             all.extend(test_commands::failures(&recorded.events));

@@ -1,7 +1,8 @@
 //! Decides which entries of a log are failures. Pure.
 //!
-//! A report of a crash is a failure at any time and in any thread. There are three excuses: the adapter
-//! file expects it, a disk fault explains it, or it is an exception about a lost connection.
+//! A report of a crash is a failure at any time and in any thread. There are four excuses: the adapter
+//! file expects it, a disk fault explains it, the node refuses a damaged file, or it is an exception about a lost
+//! connection. A logged error is a failure only if the adapter file asks for that.
 
 use logs::entries::{CONTEXT, Entry, cause_in, class_of, is_defect};
 use logs::fatal_lines::Alarm;
@@ -45,14 +46,16 @@ const QUOTES: [(Errno, &[&str]); 2] = [
     (Errno::EIO, &["input/output error", "i/o error", "eio"]),
 ];
 
-/// Whether `entry` reports a crash that nothing excuses, or an error at a time without faults.
+/// Whether `entry` reports a crash that nothing excuses, or an error that the adapter file forbids.
 pub(super) fn is_failure(entry: &Entry, expected: &Expected, rules: &LogRules) -> bool {
     let offset = &entry.first.offset;
     let is_alarming = match entry.alarm {
         _ if entry.is_flagged => true,
+        _ if expected.has_damaged_file(*offset) => false,
         None if is_unprovoked_repair(entry, expected, rules) => true,
         None => {
             entry.level == Some(LogLevel::Error)
+                && !rules.allows_errors()
                 && !expected.is_after_disk_fault(*offset)
                 && expected.errors_outside.as_ref().is_none_or(|quiet| quiet.contains(offset))
         }
@@ -83,7 +86,7 @@ pub(super) fn gives_up(entry: &Entry, expected: &Expected, rules: &LogRules) -> 
 }
 
 fn is_expected(entry: &Entry, rules: &LogRules) -> bool {
-    own_lines(entry).any(|line| rules.is_expected(line.trim_end()))
+    entry.message_lines().any(|line| rules.is_expected(line.trim_end()))
 }
 
 /// The lines of an entry, without the exception in whose handler it was raised. A handler can have a

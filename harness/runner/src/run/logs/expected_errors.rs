@@ -11,6 +11,8 @@ use crate::node_journal::{Change, NodeEvent};
 pub(in crate::run) struct Expected {
     /// Errors are expected here, because the node's disk has failed.
     pub(in crate::run) after_disk_faults: Vec<Range<u64>>,
+    /// The node may refuse to work here, because a fault has damaged one of its files.
+    pub(in crate::run) with_damaged_file: Vec<Range<u64>>,
     /// The offset since which the current process has been running on after its disk had failed.
     pub(in crate::run) outlived_since: Option<u64>,
     /// The injected errors that excuse a crash after a disk fault, if its message quotes one.
@@ -43,9 +45,11 @@ impl Expected {
                 self.after_disk_faults.splice(..0, outlived);
             }
             Change::DiskFaultBegan => self.after_disk_faults.push(offset..u64::MAX),
+            Change::FileDamaged => self.with_damaged_file.push(offset..u64::MAX),
             Change::DiskFaultEnded => {
                 let last = self.after_disk_faults.last_mut();
-                last.into_iter().for_each(|part| part.end = offset);
+                let damaged = self.with_damaged_file.last_mut().filter(|it| it.end == u64::MAX);
+                last.into_iter().chain(damaged).for_each(|part| part.end = offset);
             }
             Change::DiskFails { errno } => self.disk_errors.push(Errno::from_raw(errno)),
             Change::OutlivedDiskFault => _ = self.outlived_since.get_or_insert(offset),
@@ -65,6 +69,10 @@ impl Expected {
     pub(in crate::run) fn is_after_disk_fault(&self, offset: u64) -> bool {
         self.after_disk_faults.iter().any(|part| part.contains(&offset))
             || self.outlived_since.is_some_and(|since| since <= offset)
+    }
+
+    pub(super) fn has_damaged_file(&self, offset: u64) -> bool {
+        self.with_damaged_file.iter().any(|part| part.contains(&offset))
     }
 
     /// The offset at which the latest process began to log.

@@ -3,6 +3,7 @@
 //! 1. A process that dies of a crash signal has failed, even if the node is started again, or was asked to stop.
 //! 2. A node that has exited and stays down has failed, unless the harness or the adapter file allows that exit.
 //! 3. A crash in the log is a failure, whether or not its process ended; `excuses` has the exceptions.
+//! 4. A node may refuse a damaged file in any way. An invalid access to memory is no refusal.
 //!
 //! A journal without [`Change::Stopping`] was cut off. Whatever a later event could have excused is no failure.
 
@@ -12,7 +13,7 @@ mod tests;
 use std::path::Path;
 
 use logs::fatal_lines::ABORTED;
-use nix::libc::SIGTERM;
+use nix::libc::{SIGBUS, SIGSEGV, SIGTERM};
 use platform::NodeId;
 use record::FaultRecord;
 use systems::LogRules;
@@ -44,6 +45,9 @@ pub(in crate::run) fn judge(
         }
         match &event.change {
             Change::Started => judge.replace(&std::mem::take(&mut process), event.log_length),
+            Change::Exited(exit) | Change::ChildDied { exit, .. }
+                if judge.expected.has_damaged_file(event.log_length)
+                    && ![SIGSEGV, SIGBUS].contains(&(exit.status - 128)) => {}
             Change::Exited(exit) => process.exit = Some((exit, event.time)),
             Change::ChildDied { program, exit } if judge.is_crash_signal(exit) => {
                 judge.children.push((program, exit, event.time));

@@ -487,6 +487,17 @@ impl Cluster {
         self.platform.process().kill(node).map(drop)
     }
 
+    pub(in crate::run) fn set_paused(
+        &self,
+        node: NodeId,
+        is_paused: bool,
+    ) -> Result<(), PlatformError> {
+        let process = self.platform.process();
+        if is_paused { process.pause(node) } else { process.resume(node) }?;
+        drop(self.observe(node));
+        Ok(())
+    }
+
     /// Notes that the current process of `node` may end, and that the node may then stay down.
     fn allow_exit(&self, node: NodeId) {
         self.killed().insert(node);

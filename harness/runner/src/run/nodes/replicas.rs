@@ -1,5 +1,5 @@
 //! The check `replicas`: after the last operation, nodes at the same revision have the same keys,
-//! and the same lists of members.
+//! and the same lists of members. A node that tells its position by a digest must also catch up.
 //!
 //! A replica can be wrong in keys that no client reads from it any more, so the history may not show it.
 
@@ -13,6 +13,9 @@ use systems::{ReplicaState, System};
 use tokio::time::sleep;
 use workloads::checker::{Check, Verdict};
 
+use crate::run::process::overtime;
+use crate::run::process::stop::Stop;
+
 pub(in crate::run) const NAME: &str = crate::failure::REPLICAS;
 /// Time limit for reading one state.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -23,6 +26,38 @@ const ATTEMPTS: u32 = 10;
 const PAUSE: Duration = Duration::from_millis(100);
 
 pub(in crate::run) type States = Vec<(NodeId, ReplicaState)>;
+
+/// Waits, for at most `limit`, until each digest has the position that the most advanced one had at first. Returns a
+/// violation if one stays behind. The recovery has already waited for the positions that a protocol tells.
+pub(in crate::run) async fn await_digests(
+    system: &dyn System,
+    nodes: &BTreeMap<NodeId, SocketAddr>,
+    limit: Duration,
+    stop: &Stop,
+) -> Option<Check> {
+    let began = Instant::now();
+    let mut states = read(system, nodes).await;
+    let digests = states.iter().filter(|(_, state)| state.is_digest());
+    let (ahead, goal) = digests.map(|(node, it)| (*node, it.revision)).max_by_key(|it| it.1)?;
+    let outcome = loop {
+        let Some((node, state)) = states.iter().find(|(_, state)| state.revision < goal) else {
+            break None;
+        };
+        let position = state.revision;
+        let summary = format!("{node} stays at position {position}, but {ahead} was at {goal}");
+        if stop.is_requested() {
+            break Some(Check::new(NAME, Verdict::Unknown, summary));
+        } else if overtime::is_over(began, limit) {
+            break Some(Check::new(NAME, Verdict::Invalid, format!("{summary} {limit:?} before")));
+        }
+        sleep(PAUSE).await;
+        // A node that no longer answers keeps its last position.
+        let later = read(system, nodes).await;
+        states = BTreeMap::from_iter(states.into_iter().chain(later)).into_iter().collect();
+    };
+    overtime::end();
+    outcome
+}
 
 /// Compares the states of the nodes.
 pub async fn check(system: &dyn System, nodes: &BTreeMap<NodeId, SocketAddr>) -> Check {

@@ -1,8 +1,13 @@
 //! The last phase of a run: the checks that need its running nodes, and the breaking of a negative control.
 
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+
 use nemesis::record::FaultRecord;
-use report::checklist::{CLIENTS, CLUSTER, ENDS, REPLICAS, TERMS};
+use platform::NodeId;
+use report::checklist::{CLIENTS, CLUSTER, ENDS, REPLICAS, SERVING, TERMS};
 use report::results::RunFacts;
+use systems::System;
 use workloads::checker::Check;
 use workloads::history::Event;
 
@@ -12,8 +17,11 @@ use super::main_phase::Loaded;
 use super::recording::Running;
 use super::unused_disks::{self, DataInMemory};
 use super::{client_programs, control, one_cluster, terms, versions};
+use crate::run::judging::serving;
 use crate::run::nodes::cluster::Timeline;
 use crate::run::nodes::replicas;
+use crate::run::prepare::resolved::ResolvedRun;
+use crate::run::process::stop::Stop;
 use crate::run::watchers::replica_watch::ReplicaWatch;
 
 /// What the earlier phases have left for the checks.
@@ -60,11 +68,14 @@ pub(super) async fn check_nodes(mut run: Running<'_>, earlier: Earlier<'_>) -> C
     if checklist.has(CLIENTS) && !facts.interrupted {
         checks.push(client_programs::check(&events, &dispatched.faults, facts.end));
     }
+    if checklist.has(SERVING) {
+        checks.push(check_serving(options, &events, &dispatched.faults, &facts));
+    }
     if let Some(results) = run.source.check_results(options, &events, &dispatched.faults) {
         checks.insert(0, results);
     }
     let mut replicas = match checklist.has(REPLICAS) && rest == Rest::All {
-        true => Some(replicas::check(system, &run.addresses).await),
+        true => Some(compare_replicas(system, options, &run.addresses, &run.stop).await),
         false => None,
     };
     if let Some(compared) = compared {
@@ -87,6 +98,35 @@ pub(super) async fn check_nodes(mut run: Running<'_>, earlier: Earlier<'_>) -> C
         checks.push(cluster.check_ends(&options.adapter_file()).await);
     }
     Checked { events, faults: dispatched.faults, facts, checks }
+}
+
+fn check_serving(
+    options: &ResolvedRun,
+    events: &[Event],
+    faults: &[FaultRecord],
+    facts: &RunFacts,
+) -> Check {
+    let adapter_file = options.adapter_file();
+    let effects =
+        Vec::from_iter(options.parts.iter().map(|part| adapter_file.effects(part.workload.name)));
+    let is_read = &|it: &Event| effects.iter().any(|effects| effects.only_reads(&it.f, &it.value));
+    let is_declared = &|error: &str| adapter_file.expects_error(error);
+    serving::check(&serving::Input { events, faults, facts, is_read, is_declared })
+}
+
+async fn compare_replicas(
+    system: &dyn System,
+    options: &ResolvedRun,
+    nodes: &BTreeMap<NodeId, SocketAddr>,
+    stop: &Stop,
+) -> Check {
+    if options.adapter_file().has_digest()
+        && let Some(behind) =
+            replicas::await_digests(system, nodes, options.recovery_limit(), stop).await
+    {
+        return behind;
+    }
+    replicas::check(system, nodes).await
 }
 
 /// The checks of the sampled roles and of the logs.

@@ -7,14 +7,20 @@
 //! 1. In the history, the node has returned data that the leader has returned too.
 //! 2. After the run, the node returns what the leader returns.
 //! 3. A node that refuses reads has served operations earlier, or has the digest of the leader.
-//! 4. Leaders are killed one after the other, and the nodes that take over return data. A cluster that
+//! 4. Leaders are killed one after the other, and the nodes that take over return the latest writes. A cluster that
 //!    survives the loss of `f` nodes, and in which a single node cannot serve, has `2f + 1` members.
+//!
+//! A client may ask another node than its own. So one follower is paused, and if its client still gets answers,
+//! only digests and step 4 count.
 //!
 //! The reads of steps 2 and 4 are no part of the history, because a follower may rightly lag.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::pin::pin;
 use std::time::{Duration, Instant};
 
+use check::visibility::ObjectKind;
 use futures_util::future::join_all;
 use platform::NodeId;
 use report::checklist::{self, CLUSTER};
@@ -44,6 +50,10 @@ const POLL: Duration = Duration::from_millis(250);
 const OPEN_TIMEOUT: Duration = Duration::from_secs(30);
 /// A single node gets twice the time of a failover, plus this time, to show that it can serve alone.
 const ALONE_MIN: Duration = Duration::from_secs(1);
+/// Minimum time in which the client of a paused node may get an answer from another node.
+const ROUTING_WAIT_MIN: Duration = Duration::from_millis(300);
+/// Time for asynchronous replication to send the last writes, before their leader is killed.
+const REPLICATION_WAIT: Duration = Duration::from_secs(1);
 const SUMMARY: &str = "the nodes may not have formed one cluster";
 const JOIN_HINT: &str = "if nodes join the first node, write `wait-for-first = true` in [node]";
 const FAILOVER_HINT: &str = "if the system has no failover, write `failover = false` in [cluster]; \
@@ -52,7 +62,7 @@ const FAILOVER_HINT: &str = "if the system has no failover, write `failover = fa
 /// The reads of one workload that have returned data.
 struct ReadsWithData {
     workload: &'static Workload,
-    /// The latest different reads.
+    /// Different reads of the keys that were written last.
     latest: Vec<Invocation>,
     /// The node that answered the latest read.
     last_node: NodeId,
@@ -84,6 +94,7 @@ pub(crate) async fn check(
         members: reads.as_ref().map_or([leader].into(), |reads| reads.sharing.clone()),
         killed: BTreeSet::new(),
         reads,
+        due: Answers::new(),
         clients: BTreeMap::new(),
     };
     let outcome = probe.gather(serving).await;
@@ -134,10 +145,18 @@ fn reads_with_data(options: &ResolvedRun, events: &[Event]) -> Option<ReadsWithD
         for (read, result, node) in reads.take(HISTORY_READS) {
             last_node.get_or_insert(node);
             nodes_by_result.entry((read.key.clone(), result)).or_default().insert(node);
-            if latest.len() < READS && !latest.contains(&read) {
+            if !latest.contains(&read) {
                 latest.push(read);
             }
         }
+        let writes = operations.iter().filter(|it| {
+            it.outcome() == EventKind::Ok
+                && !effects.only_reads(&it.invocation.f, &it.invocation.value)
+        });
+        let written =
+            BTreeMap::from_iter(writes.map(|it| (&it.invocation.key, it.invocation.time)));
+        latest.sort_by_key(|read| Reverse(written.get(&read.key)));
+        latest.truncate(READS);
         // Two halves of a cluster may each share data of their own.
         let mut sharing = BTreeSet::from([last_node?]);
         let is_linked = |sharing: &BTreeSet<NodeId>, nodes: &BTreeSet<NodeId>| {
@@ -173,6 +192,8 @@ struct Probe<'a> {
     members: BTreeSet<NodeId>,
     killed: BTreeSet<NodeId>,
     reads: Option<ReadsWithData>,
+    /// The answers of the first leader, which a node that takes over must give too.
+    due: Answers,
     clients: BTreeMap<NodeId, Box<dyn Client>>,
 }
 
@@ -222,11 +243,20 @@ impl Probe<'_> {
     async fn gather(&mut self, serving: BTreeSet<NodeId>) -> Result<Check, String> {
         let valid = |summary: &str| Ok(Check::new(CLUSTER, Verdict::Valid, summary.to_owned()));
         self.compare_followers().await?;
-        if self.missing().is_empty() {
+        let routed = self.node_whose_client_routes().await?;
+        let mut leading = Vec::new();
+        if routed.is_some() {
+            // The history does not tell which node has answered.
+            let statuses = self.cluster.statuses().await;
+            leading.extend(statuses.into_iter().filter(|it| it.1.leads).map(|it| it.0));
+            self.leader = leading.first().copied().unwrap_or(self.leader);
+            self.members = [self.leader].into();
+        } else if self.missing().is_empty() {
             return valid("all nodes return the same data");
+        } else {
+            // The checks of the history would notice a node that has served other data.
+            self.members.extend(serving);
         }
-        // The checks of the history would notice a node that has served other data.
-        self.members.extend(serving);
         if !self.missing().is_empty() {
             let addresses = self.cluster.addresses();
             self.members.extend(replicas::equal_to(self.system, &addresses, self.leader).await);
@@ -236,7 +266,10 @@ impl Probe<'_> {
         }
         let silent =
             words::join_with_and(&Vec::from_iter(self.missing().iter().map(NodeId::to_string)));
-        let silent = format!("{silent} served no operation");
+        let silent = match routed {
+            Some(node) => format!("the client of {node} got answers while {node} was paused"),
+            None => format!("{silent} served no operation"),
+        };
         let adapter_file = self.options.adapter_file();
         if !adapter_file.has_failover() {
             let check = checklist::unknown_check(CLUSTER, SUMMARY, silent);
@@ -247,7 +280,10 @@ impl Probe<'_> {
         if !can_kill {
             return Err(format!("{silent}; {FAILOVER_HINT}"));
         }
-        let outcome = self.fail_over().await;
+        let outcome = match leading.len() {
+            0 | 1 => self.fail_over().await,
+            _ => self.lose_each(&leading).await,
+        };
         if self.options.spec.hold {
             self.run_only(self.cluster.client_facing_nodes())?;
         }
@@ -255,6 +291,45 @@ impl Probe<'_> {
             Ok(summary) => valid(&summary),
             Err(seen) => Err(format!("{silent}, and {seen}; {JOIN_HINT}; {FAILOVER_HINT}")),
         }
+    }
+
+    /// Pauses one follower, and returns it if its client gets an answer all the same.
+    async fn node_whose_client_routes(&mut self) -> Result<Option<NodeId>, String> {
+        let can_pause = |node: &&NodeId| {
+            **node != self.leader
+                && self.cluster.service_of(**node).exposures.contains(&Exposure::Pause)
+        };
+        let follower = self.cluster.client_facing_nodes().iter().rfind(can_pause);
+        let (Some(&node), Some(reads), None) =
+            (follower, &self.reads, &self.options.adapter_file().external)
+        else {
+            return Ok(None);
+        };
+        let mut client =
+            self.system.workload_client(node, self.cluster.address(node), reads.workload);
+        let (request, limit) = (&reads.latest[0], self.options.spec.operation_timeout);
+        // The first read opens the client, and the second one tells how long an answer takes.
+        let mut took = Duration::ZERO;
+        for _ in 0..2 {
+            let began = Instant::now();
+            if read(client.as_mut(), request, limit).await.is_err() {
+                return Ok(None);
+            }
+            took = began.elapsed();
+        }
+        let patience = (took * 4).max(ROUTING_WAIT_MIN);
+        let mut answer = pin!(read(client.as_mut(), request, limit));
+        self.cluster.set_paused(node, true).map_err(|it| format!("{node} was not paused: {it}"))?;
+        let early = timeout(patience, &mut answer).await;
+        self.cluster
+            .set_paused(node, false)
+            .map_err(|it| format!("{node} was not resumed: {it}"))?;
+        let Ok(early) = early else {
+            // The node would log an error if its client went away.
+            let _ = answer.await;
+            return Ok(None);
+        };
+        Ok(early.is_ok().then_some(node))
     }
 
     /// Waits until every node that answers reads has the data of the leader.
@@ -298,6 +373,11 @@ impl Probe<'_> {
         let mut running = self.cluster.client_facing_nodes().to_vec();
         let (nodes, first) = (running.len(), self.leader);
         let mut slowest = Duration::ZERO;
+        // Other data may change by itself, as when a lease ends.
+        if self.reads.as_ref().is_some_and(|it| ObjectKind::of(it.workload).is_some()) {
+            sleep(REPLICATION_WAIT).await;
+            self.due = self.read_all().await.remove(&first).unwrap_or_default();
+        }
         for _ in 0..((nodes - 1) / 2).max(1) {
             let leader = self.leader;
             running.retain(|node| *node != leader);
@@ -309,6 +389,8 @@ impl Probe<'_> {
                 return Ok("each node has served data as the leader".to_owned());
             }
         }
+        // From here on nodes restart, and need not have kept their data.
+        self.due.clear();
         if self.await_data(&[first], Some(slowest * 2 + ALONE_MIN)).await.is_err() {
             return match nodes % 2 {
                 1 => Ok(format!(
@@ -323,6 +405,17 @@ impl Probe<'_> {
             served.map_err(|seen| format!("{first} serves alone, but with only {node} {seen}"))?;
         }
         Ok("each node serves the data when it runs alone".to_owned())
+    }
+
+    /// Step 4 for clients that choose among several `leaders`: the data must not depend on any one of those.
+    async fn lose_each(&mut self, leaders: &[NodeId]) -> Result<String, String> {
+        for lost in leaders {
+            let mut others = self.cluster.client_facing_nodes().to_vec();
+            others.retain(|node| node != lost);
+            let served = self.await_data(&others, None).await;
+            served.map_err(|seen| format!("after {lost} was killed {seen}"))?;
+        }
+        Ok("the cluster serves its data without any one of its nodes".to_owned())
     }
 
     /// Kills all other nodes, and starts those of `nodes` that were killed.
@@ -341,9 +434,8 @@ impl Probe<'_> {
         Ok(())
     }
 
-    /// Runs only `nodes`, and waits until one of them leads and returns data. That data may be old, because
-    /// asynchronous replication loses the last writes, but only the first leader can be its source. The
-    /// `patience` counts from the first answer to a status request.
+    /// Runs only `nodes`, and waits until one of them leads and returns data. The `patience` counts from
+    /// the first answer to a status request.
     async fn await_data(
         &mut self,
         nodes: &[NodeId],
@@ -353,7 +445,10 @@ impl Probe<'_> {
         // A node that answers alone needs no majority, even if its restart has lost the data.
         let serves = |probe: &Self, answers: &Answers| match patience {
             Some(_) => has_answered(answers),
-            None => probe.has_data(answers),
+            None => {
+                let mut pairs = probe.due.iter().zip(answers);
+                probe.has_data(answers) && pairs.all(|(due, answer)| due.is_err() || due == answer)
+            }
         };
         let began = Instant::now();
         let mut answered = None;

@@ -1,9 +1,14 @@
-//! Finds the faults that acted, but met no operation. They test nothing, and so do not count. Pure.
+//! Finds the faults that met no operation, and the custom faults whose effect nobody saw. They test nothing, and so
+//! do not count. Pure.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use nemesis::fault::fault_kind;
+use nemesis::faults::WITHOUT_PROBE;
 use nemesis::record::{FaultOutcome, FaultRecord};
+use record::refusal;
+use report::operations::{TimedOperation, pair_events};
 use report::words;
 use workloads::history::{Event, EventKind};
 
@@ -12,6 +17,11 @@ const LENGTH_MIN: Duration = Duration::from_millis(100);
 
 /// Nanoseconds after a crash in which operations still meet a node that has just started.
 const AFTER_RESTART: u64 = 1_000_000_000;
+
+/// Nanoseconds by which a fault must at least slow the answers of a node, beside doubling their latency.
+const SLOWDOWN_MIN: u64 = 5_000_000;
+const NO_EFFECT: &str = "clients saw no errors or slower answers; if the fault works, give its [[fault]] a \
+                         command that succeeds only while it acts: `probe = [...]`";
 
 /// New records for these faults, with the outcome `indeterminate`.
 pub(in crate::run) fn untested(
@@ -32,6 +42,9 @@ pub(in crate::run) fn untested(
         let end = fault.healed_time.unwrap_or(u64::MAX).max(start);
         if Duration::from_nanos(start) >= time_limit {
             return Some("it began after the time limit".to_owned());
+        }
+        if fault.parameters[WITHOUT_PROBE] == true && !was_seen_by_clients(fault, faults, events) {
+            return Some(NO_EFFECT.to_owned());
         }
         let has_crashed = fault_kind(&fault.kind).is_ok_and(|kind| kind.forgets);
         let is_long = Duration::from_nanos(end - start) >= LENGTH_MIN;
@@ -57,11 +70,64 @@ pub(in crate::run) fn untested(
         .collect()
 }
 
+/// Whether some node answered worse under `fault` alone than before the first fault: with errors where it had served,
+/// or mostly much slower than it ever was.
+fn was_seen_by_clients(fault: &FaultRecord, all: &[FaultRecord], events: &[Event]) -> bool {
+    let overlaps = |operation: &TimedOperation<'_>, fault: &FaultRecord| {
+        fault.had_begun_by(operation.end().unwrap_or(u64::MAX))
+            && fault.healed_time.is_none_or(|end| operation.invocation.time < end)
+    };
+    let has_error = |operation: &&TimedOperation<'_>| {
+        let error = operation.completion.and_then(|it| it.error.as_deref());
+        operation.outcome() != EventKind::Ok && !error.is_some_and(refusal::is_correct)
+    };
+    let latency = |it: &&TimedOperation<'_>| it.end().unwrap_or(u64::MAX) - it.invocation.time;
+    let injected = || all.iter().filter(|it| it.was_injected());
+    let operations = pair_events(events);
+    let mut series = BTreeMap::<_, [Vec<&TimedOperation<'_>>; 2]>::new();
+    for operation in operations.iter().filter(|it| it.completion.is_some()) {
+        let [before, during] =
+            series.entry((operation.node(), &operation.invocation.f)).or_default();
+        let mut met = injected().filter(|it| overlaps(operation, it));
+        if !injected().any(|it| it.had_begun_by(operation.end().unwrap_or(u64::MAX))) {
+            before.push(operation);
+        } else if overlaps(operation, fault) && met.all(|it| it.index == fault.index) {
+            during.push(operation);
+        }
+    }
+    series.values().any(|[before, during]| {
+        let Some(usual) = before.iter().map(latency).max() else { return false };
+        let limit = usual.saturating_mul(2).max(usual + SLOWDOWN_MIN);
+        during.iter().any(has_error) && !before.iter().all(has_error)
+            || during.iter().filter(|it| latency(it) > limit).count() * 2 > during.len()
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use report::fixtures::{self, MS, Op};
 
     use super::*;
+
+    #[test]
+    fn a_custom_fault_without_a_probe_counts_only_if_clients_saw_it() {
+        let counts = |latency, outcome, has_probe: bool| {
+            let before =
+                Op { process: 0, f: "read", start: 100, latency: 2, outcome: EventKind::Ok };
+            let during = Op { process: 0, f: "read", start: 1500, latency, outcome };
+            let fault = FaultRecord {
+                installed_time: Some(1000 * MS),
+                healed_time: Some(2000 * MS),
+                parameters: serde_json::json!({ WITHOUT_PROBE: !has_probe }),
+                ..fixtures::fault("command", FaultOutcome::Installed)
+            };
+            untested(&[fault], &fixtures::history(&[before, during]), Duration::MAX).is_empty()
+        };
+        assert!(!counts(3, EventKind::Ok, false));
+        assert!(counts(3, EventKind::Ok, true));
+        assert!(counts(3, EventKind::Fail, false));
+        assert!(counts(50, EventKind::Ok, false));
+    }
 
     #[test]
     fn a_fault_counts_only_if_operations_ran_under_it() {

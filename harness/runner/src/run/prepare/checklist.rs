@@ -82,6 +82,7 @@ impl ResolvedRun {
             has_required_operations: workloads().any(|it| !it.required.is_empty()),
             has_visible_writes: workloads().any(|it| ObjectKind::of(it).is_some()),
             has_faults: !self.faults.is_empty() || !self.plan.is_empty(),
+            measures_rate: spec.rate_probe,
             runs_nodes,
             is_simulated: spec.is_simulated(),
             has_near_steps: spec.near.is_some(),

@@ -240,6 +240,8 @@ fn expected_answer(failure: &Failure) -> &'static str {
     let signature = &failure.signature;
     if signature.has_anomaly(&["two-holders"]) {
         "is refused, because another client holds the lock"
+    } else if signature.check == report::checklist::SERVING {
+        "succeeds"
     } else if signature.is_loss() || signature.is_old_read() {
         "shows the effect of every write that was acknowledged before it"
     } else {

@@ -230,7 +230,8 @@ fn only_a_panic_about_a_dead_thread_follows_from_an_earlier_panic() {
 fn repeated_failures_and_errors_displace_no_crash() {
     let errors = "1 ERROR lost\n".repeat(100);
     let panics = String::from_iter((0..100).map(|page| format!("panic: page {page} is free\n")));
-    let found = found_with(&(errors + &panics + "panic: late\n"), &Expected::default(), "");
+    let found =
+        found_with(&(errors + &panics + "panic: late\n"), &Expected::default(), "errors = 'never'");
     assert_eq!(
         sentences(&found),
         ["n1 logged: panic: page 0 is free", "n1 logged: panic: late", "n1 logged: 1 ERROR lost"]
@@ -247,7 +248,7 @@ fn a_repair_is_a_failure_unless_a_disk_fault_came_first() {
 }
 
 #[test]
-fn an_error_in_any_format_is_a_failure_before_the_first_fault() {
+fn an_error_in_any_format_is_a_failure_if_the_adapter_file_asks_for_that() {
     let quiet = Expected { errors_outside: Some(0..1), ..Expected::default() };
     for (line, count) in [
         ("2026-11-22T13:05:01.3Z ERROR server::driver: the disk is gone", 1),
@@ -256,8 +257,10 @@ fn an_error_in_any_format_is_a_failure_before_the_first_fault() {
         ("2026-11-22T13:05:01.1Z  INFO server: the peer answered ERROR once", 0),
         ("2026-11-22 13:05:01.660 UTC ERROR:  could not serialize access", 0),
     ] {
-        assert_eq!(found_with(line, &quiet, "").len(), count, "{line}");
-        assert!(found_with(&format!("serving\n{line}"), &quiet, "").is_empty(), "{line}");
+        let strict = "errors = 'under-faults'";
+        assert_eq!(found_with(line, &quiet, strict).len(), count, "{line}");
+        assert!(found_with(&format!("serving\n{line}"), &quiet, strict).is_empty(), "{line}");
+        assert!(found_with(line, &quiet, "").is_empty(), "{line}");
     }
 }
 
@@ -267,6 +270,25 @@ fn an_adapter_file_adds_fatal_lines_and_expected_ones_without_their_colours() {
     let rules = "fatal = ['^two leaders$']\nexpected = ['^FATAL no', '^bye$']";
     assert_eq!(found_with(&text, &under_faults(), "").len(), 2);
     assert_eq!(sentences(&found_with(&text, &under_faults(), rules)), ["n1 logged: two leaders"]);
+}
+
+#[test]
+fn an_expected_pattern_matches_the_message_and_no_frame() {
+    let python = "Traceback (most recent call last):\n  File \"peer.py\", line 3, in ask_peer\n    \
+                  assert peer\nAssertionError: no vote\n";
+    let go = "panic: no vote\n\ngoroutine 1 [running]:\nmain.peer(0x1)\n\t/db/peer.go:9 +0x2\n";
+    let rust =
+        format!("{PANIC}no vote\nstack backtrace:\n   0: db::peer\n      at ./peer.rs:1:1\n");
+    let java = "Exception in thread \"main\" java.lang.Error: x\n\tat db.peer.A.b(A.java:1)\n\
+                Caused by: java.lang.Error: no vote\n\tat db.peer.A.c(A.java:2)\n";
+    for text in [python, go, &rust, java] {
+        let count = |rules| found_with(text, &under_faults(), rules).len();
+        assert_eq!(
+            [count("expected = ['peer']"), count("expected = ['no vote']")],
+            [1, 0],
+            "{text}"
+        );
+    }
 }
 
 #[test]

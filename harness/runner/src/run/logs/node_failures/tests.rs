@@ -17,6 +17,7 @@ fn judged(script: &[&str], faults: &[FaultRecord]) -> Vec<String> {
             ("stop", "") => Change::Stopping,
             ("allow", "") => Change::ExitAllowed,
             ("break-disk", "") => Change::DiskFaultBegan,
+            ("damage", "") => Change::FileDamaged,
             ("heal-disk", "") => Change::DiskFaultEnded,
             ("outlive", "") => Change::OutlivedDiskFault,
             ("errno", errno) => Change::DiskFails { errno: errno.parse().unwrap() },
@@ -111,6 +112,20 @@ fn a_parent_may_explain_the_abort_of_its_child_afterwards() {
     check(&[&["start"][..], &fault, &["child 134", reason]].concat(), &[], &[]);
     let earlier = ["db: SIGABRT (died at 1)"];
     check(&[&["start", "child 134"][..], &fault, &[reason]].concat(), &earlier, &earlier);
+}
+
+#[test]
+fn a_node_may_refuse_a_damaged_file_in_any_way() {
+    let with = |refusal: &[&'static str], later: &[&'static str]| {
+        let damage = ["start", "allow", "exit 137", "break-disk", "damage", "start"];
+        [&damage, refusal, &["heal-disk", "start"], later].concat()
+    };
+    check(&with(&["FATAL bad checksum", "exit 134"], &[]), &[], &[]);
+    check(&with(&["panic: bad checksum", "child 133", "exit 2"], &[]), &[], &[]);
+    let segfault = ["SIGSEGV (died at 6)"];
+    check(&with(&["exit 139"], &[]), &segfault, &segfault);
+    let after_the_repair = ["panic: bad checksum (kept running)"];
+    check(&with(&["exit 1"], &["panic: bad checksum"]), &after_the_repair, &after_the_repair);
 }
 
 #[test]

@@ -177,6 +177,11 @@ impl NodeControl for ClusterControl {
         self.cluster.note(node, change);
     }
 
+    fn excuse_damage(&self, node: NodeId) {
+        self.excuse_errors(node, true);
+        self.cluster.note(node, Change::FileDamaged);
+    }
+
     fn outlived_disk_errors(&self, node: NodeId) {
         self.cluster.note(node, Change::OutlivedDiskFault);
     }

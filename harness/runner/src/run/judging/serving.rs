@@ -1,0 +1,257 @@
+//! The check `serving`: finds errors that nothing explains. Pure.
+//!
+//! A fault explains the errors until some time after its heal. An election or an overload explains those around it.
+//! A correct "no" is no error, nor is a refusal that may be one, and `client.expected` declares others. Any remaining
+//! error could still be a stale connection, or come from a node that never serves such requests, like a standby. So
+//! only two things are evidence:
+//!
+//! - A node goes back and forth between serving a kind of request and failing it.
+//! - After the last heal, a node fails every read of one key, and serves the reads of others.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use check::anomalies::examples::one_operation;
+use record::FaultRecord;
+use record::refusal;
+use report::checklist::SERVING;
+use report::operations::{TimedOperation, pair_events};
+use report::results::{RunFacts, election_times};
+use report::words;
+use systems::ClientFailure;
+use workloads::checker::{Anomaly, Check, Verdict};
+use workloads::history::{Event, EventKind};
+
+use crate::failure::{Failure, Signature, identity_of};
+
+const SECOND: u64 = 1_000_000_000;
+/// Minimum time after a heal in which a fault explains errors. A longer fault explains them for as long again,
+/// because TCP and clients back off.
+const AFTERMATH_MIN: u64 = 2 * SECOND;
+/// Time before and after an election or a slow answer in which that explains errors.
+const DISTURBANCE: u64 = SECOND;
+/// A successful operation that takes this long shows an overload.
+const SLOW: u64 = SECOND / 2;
+/// Number of relapses in a run that are a violation. Fewer may be stale connections of a pool.
+const RELAPSES_MIN: usize = 4;
+/// Number of failed reads of one key that are a violation.
+const REFUSALS_MIN: usize = 3;
+/// Maximum number of different errors that get an example.
+const EXAMPLES_MAX: usize = 8;
+/// Longest error in a sentence, in characters.
+const ERROR_MAX: usize = 200;
+const RELAPSE: &str = "unexplained-error";
+const REFUSED_KEY: &str = "refused-key";
+
+/// What the check reads of a run.
+pub(in crate::run) struct Input<'a> {
+    pub(in crate::run) events: &'a [Event],
+    pub(in crate::run) faults: &'a [FaultRecord],
+    pub(in crate::run) facts: &'a RunFacts,
+    /// Whether an invocation only reads.
+    pub(in crate::run) is_read: &'a dyn Fn(&Event) -> bool,
+    /// Whether the adapter file declares an error.
+    pub(in crate::run) is_declared: &'a dyn Fn(&str) -> bool,
+}
+
+pub(in crate::run) fn check(input: &Input<'_>) -> Check {
+    let operations = pair_events(input.events);
+    let disturbed = Disturbances::of(input, &operations);
+    let conflicts = possible_conflicts(input, &operations);
+    let is_unexplained = |operation: &TimedOperation<'_>| {
+        error_of(operation).is_some_and(|error| {
+            // The check `clients` judges the failures of a client program.
+            !(refusal::is_correct(error)
+                || conflicts.contains(&operation.invocation.index)
+                || (input.is_declared)(error)
+                || ClientFailure::from_error(error).is_some())
+        })
+    };
+    let calm = Vec::from_iter(operations.iter().filter_map(|it| Some((disturbed.calm(it)?, it))));
+    let mut found = relapses(input, &calm, &is_unexplained);
+    found.extend(refused_keys(input, &operations, &is_unexplained));
+    let mut seen = BTreeSet::new();
+    found.retain(|(operation, ..)| seen.insert(error_of(operation).map(identity_of)));
+    let Some((first, ..)) = found.first() else {
+        let count = words::format_count(calm.len() as u64, "operation");
+        let summary = format!("no node kept failing requests in {count} outside of faults");
+        return Check::new(SERVING, Verdict::Valid, summary);
+    };
+    let error = error_of(first).unwrap_or_default();
+    let summary = format!(
+        "{} fails requests that no fault explains: {}",
+        first.node().unwrap_or("a node"),
+        words::shorten(error, ERROR_MAX)
+    );
+    let anomalies = found.into_iter().take(EXAMPLES_MAX).map(example).collect();
+    Check { anomalies, ..Check::new(SERVING, Verdict::Invalid, summary) }
+}
+
+/// One failure for each different error in an invalid `check`.
+pub(in crate::run) fn failures(check: &Check, events: &[Event]) -> Vec<Failure> {
+    let operations = pair_events(events);
+    let of_anomaly = |anomaly: &Anomaly| {
+        let index = anomaly.operations.first().map(|it| it.invoke_index);
+        let operation = operations.iter().find(|it| Some(it.invocation.index) == index);
+        let message = operation.and_then(error_of).map(identity_of);
+        let signature = Signature { message, ..Signature::of_check(SERVING) };
+        Failure::shown_by(signature, Check { anomalies: vec![anomaly.clone()], ..check.clone() })
+    };
+    check.anomalies.iter().map(of_anomaly).collect()
+}
+
+/// An operation with an unexplained error, the kind of its anomaly, and the evidence in a sentence.
+type Found<'a> = (&'a TimedOperation<'a>, &'static str, String);
+
+fn error_of<'a>(operation: &TimedOperation<'a>) -> Option<&'a str> {
+    let completion = operation.completion.filter(|it| it.kind != EventKind::Ok)?;
+    Some(completion.error.as_deref().unwrap_or_default())
+}
+
+fn example((operation, kind, evidence): Found<'_>) -> Anomaly {
+    let error = error_of(operation).unwrap_or_default();
+    let text = format!("{} -> {}", operation.text(), words::shorten(error, ERROR_MAX));
+    let mut anomaly = one_operation(kind, operation, text, evidence);
+    anomaly.explanation.extend(systems::pattern_for(error, error).map(|pattern| {
+        format!("If that is a correct answer, write `expected = [{pattern}]` in [client].")
+    }));
+    anomaly
+}
+
+/// The indexes of the refused changes that may be a correct "no" without saying so: those that overlap another change
+/// of their key, and those that may have a condition, like a `cas`, unless the client marks its "no" for them.
+fn possible_conflicts(input: &Input<'_>, operations: &[TimedOperation<'_>]) -> BTreeSet<u64> {
+    let changes = || operations.iter().filter(|it| !(input.is_read)(it.invocation));
+    let marked = changes().filter(|it| error_of(it).is_some_and(refusal::is_correct));
+    let marked = BTreeSet::from_iter(marked.map(|it| &it.invocation.f));
+    let mut by_key = BTreeMap::<_, Vec<_>>::new();
+    changes().for_each(|it| by_key.entry(&it.invocation.key).or_default().push(it));
+    let mut conflicts = BTreeSet::new();
+    for changes in by_key.values() {
+        let mut busy_until = 0;
+        for (position, change) in changes.iter().enumerate() {
+            let Event { f, time, index, .. } = change.invocation;
+            let end = change.end().unwrap_or(u64::MAX);
+            let overlaps = *time < busy_until
+                || changes.get(position + 1).is_some_and(|next| next.invocation.time < end);
+            let may_have_condition = *f != "write" && !marked.contains(f);
+            if change.outcome() == EventKind::Fail && (overlaps || may_have_condition) {
+                conflicts.insert(*index);
+            }
+            busy_until = busy_until.max(end);
+        }
+    }
+    conflicts
+}
+
+/// The times in which errors are explained, in ascending order and without overlaps.
+struct Disturbances(Vec<Range<u64>>);
+
+impl Disturbances {
+    fn of(input: &Input<'_>, operations: &[TimedOperation<'_>]) -> Disturbances {
+        let of_faults = input.faults.iter().filter_map(|fault| {
+            let (start, end) = (fault.install_began()?, fault.healed_time.unwrap_or(u64::MAX));
+            Some(start..end.saturating_add(end.saturating_sub(start).max(AFTERMATH_MIN)))
+        });
+        let elections = election_times(&input.facts.roles).into_iter().map(|time| time..time);
+        let succeeded = operations.iter().filter(|it| it.outcome() == EventKind::Ok);
+        let slow = succeeded.filter_map(|it| Some(it.start()..it.end()?));
+        let slow = slow.filter(|it| it.end.saturating_sub(it.start) >= SLOW);
+        let widened = |it: Range<u64>| it.start.saturating_sub(DISTURBANCE)..it.end + DISTURBANCE;
+        let mut all = Vec::from_iter(of_faults.chain(elections.chain(slow).map(widened)));
+        all.sort_by_key(|it| it.start);
+        all.dedup_by(|later, earlier| {
+            let overlaps = later.start <= earlier.end;
+            if overlaps {
+                earlier.end = earlier.end.max(later.end);
+            }
+            overlaps
+        });
+        Disturbances(all)
+    }
+
+    /// The number of the calm period that contains all of `operation`.
+    fn calm(&self, operation: &TimedOperation<'_>) -> Option<usize> {
+        let (start, end) = (operation.invocation.time, operation.end()?);
+        let next = self.0.partition_point(|it| it.end < start);
+        self.0.get(next).is_none_or(|it| end < it.start).then_some(next)
+    }
+}
+
+/// The errors between two successes of the same node and kind of request in one calm period, if there are enough.
+/// Errors without a success between them count once.
+fn relapses<'a>(
+    input: &Input<'_>,
+    calm: &[(usize, &'a TimedOperation<'a>)],
+    is_unexplained: &dyn Fn(&TimedOperation<'_>) -> bool,
+) -> Vec<Found<'a>> {
+    // The processes that have been served, so that their connections are not stale.
+    let mut connected = BTreeSet::new();
+    // For each series that has had a success: its first error since, and when it last failed.
+    let mut series = BTreeMap::<_, (Option<&TimedOperation<'_>>, u64)>::new();
+    let mut all = Vec::<&TimedOperation<'_>>::new();
+    for &(period, operation) in calm {
+        let (node, invocation) = (operation.node(), operation.invocation);
+        let name = (period, node, &invocation.f, (input.is_read)(invocation));
+        if operation.outcome() == EventKind::Ok {
+            connected.insert((period, node, operation.process));
+            let (error, failed_until) = series.entry(name).or_default();
+            all.extend(error.take_if(|_| *failed_until <= invocation.time));
+        } else if is_unexplained(operation)
+            && connected.contains(&(period, node, operation.process))
+            && let Some((error, failed_until)) = series.get_mut(&name)
+            && error.is_none()
+        {
+            (*error, *failed_until) = (Some(operation), operation.end().unwrap_or(u64::MAX));
+        }
+    }
+    let evidence = format!(
+        "A failed between two successes of its kind on its node. That happened {} without a fault, an \
+         election or an overload.",
+        words::format_count(all.len() as u64, "time")
+    );
+    all.sort_by_key(|it| it.end());
+    let count = if all.len() < RELAPSES_MIN { 0 } else { all.len() };
+    all.into_iter().take(count).map(|it| (it, RELAPSE, evidence.clone())).collect()
+}
+
+/// For each key that a node still refuses at the end, the first of those reads.
+fn refused_keys<'a>(
+    input: &Input<'_>,
+    operations: &'a [TimedOperation<'a>],
+    is_unexplained: &dyn Fn(&TimedOperation<'_>) -> bool,
+) -> Vec<Found<'a>> {
+    let Some(recovered) = input.facts.final_heal.zip(input.facts.recovery).map(|it| it.0 + it.1)
+    else {
+        return Vec::new();
+    };
+    let mut served = BTreeSet::new();
+    let mut refusals = BTreeMap::<_, Vec<&TimedOperation<'_>>>::new();
+    for read in operations.iter().filter(|it| it.invocation.time >= recovered) {
+        let Event { f, key, .. } = read.invocation;
+        if key.is_none() || !(input.is_read)(read.invocation) {
+            continue;
+        }
+        // A large value may take too long on a busy machine.
+        let is_prompt = read.end().is_some_and(|end| end - read.invocation.time < SLOW);
+        if read.outcome() == EventKind::Ok {
+            served.insert((read.node(), f));
+            refusals.remove(&(read.node(), f, key));
+        } else if is_prompt && is_unexplained(read) {
+            refusals.entry((read.node(), f, key)).or_default().push(read);
+        }
+    }
+    refusals.retain(|(node, f, _), all| all.len() >= REFUSALS_MIN && served.contains(&(*node, *f)));
+    let found = |all: Vec<&'a TimedOperation<'a>>| {
+        let evidence = format!(
+            "After the recovery, the node of A served reads of other keys, but failed the last {} of \
+             this key.",
+            words::format_count(all.len() as u64, "read")
+        );
+        (all[0], REFUSED_KEY, evidence)
+    };
+    refusals.into_values().map(found).collect()
+}
+
+#[cfg(test)]
+mod tests;

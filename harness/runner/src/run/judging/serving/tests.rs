@@ -1,0 +1,99 @@
+use record::FaultOutcome;
+use report::fixtures;
+use workloads::history::{Process, Value};
+
+use super::*;
+
+const STEP: u64 = SECOND / 10;
+
+/// One read each 100 ms for 10 s, by one process on one node. `error` gets the number of the read; read `n` is of the
+/// key `n % 4`. Returns the kinds of the anomalies.
+fn anomalies(faults: &[FaultRecord], error: impl Fn(u64) -> Option<&'static str>) -> Vec<String> {
+    anomalies_of("read", faults, error)
+}
+
+fn anomalies_of(
+    f: &'static str,
+    faults: &[FaultRecord],
+    error: impl Fn(u64) -> Option<&'static str>,
+) -> Vec<String> {
+    let read = |number: u64| {
+        let outcome = if error(number).is_some() { EventKind::Fail } else { EventKind::Ok };
+        [(0, EventKind::Invoke), (1, outcome)].map(|(offset, kind)| Event {
+            index: number * 2 + offset,
+            time: number * STEP + offset,
+            scheduled: None,
+            process: Process::Client(0),
+            kind,
+            f: f.into(),
+            key: Some(Value::Int((number % 4) as i64)),
+            value: Value::Null,
+            error: error(number).filter(|_| kind == EventKind::Fail).map(Into::into),
+            node: Some("n1".into()),
+        })
+    };
+    let events = &Vec::from_iter((0..100).flat_map(read));
+    let facts =
+        &RunFacts { final_heal: Some(8 * SECOND), recovery: Some(0), ..RunFacts::default() };
+    let is_declared = &|error: &str| error == "moved";
+    let check = check(&Input { events, faults, facts, is_read: &|_| f == "read", is_declared });
+    assert_eq!(check.verdict == Verdict::Valid, check.anomalies.is_empty());
+    let failures = failures(&check, events);
+    assert!(failures.iter().all(|it| it.signature.message.is_some()), "{failures:?}");
+    check.anomalies.into_iter().map(|it| it.kind).collect()
+}
+
+fn fault(seconds: Range<u64>) -> FaultRecord {
+    FaultRecord {
+        planned_time: seconds.start * SECOND,
+        installed_time: Some(seconds.start * SECOND),
+        healed_time: Some(seconds.end * SECOND),
+        ..fixtures::fault("kill", FaultOutcome::Installed)
+    }
+}
+
+#[test]
+fn errors_that_come_and_go_are_a_violation_unless_something_explains_them() {
+    let within = |numbers: Range<u64>, error| {
+        move |number| (numbers.contains(&number) && number % 5 == 0).then_some(error)
+    };
+    assert_eq!(anomalies(&[], within(10..40, "garbage")), [RELAPSE]);
+    assert_eq!(anomalies(&[fault(0..1)], within(10..70, "garbage")), [RELAPSE]);
+    for (faults, numbers, error) in [
+        (&[fault(1..2)][..], 10..40, "garbage"),
+        (&[], 10..25, "garbage"),
+        (&[], 10..70, "moved"),
+        (&[], 10..70, refusal::OTHER_VALUE),
+    ] {
+        assert_eq!(
+            anomalies(faults, within(numbers.clone(), error)),
+            [""; 0],
+            "{numbers:?} {error}"
+        );
+    }
+}
+
+#[test]
+fn one_outage_and_a_node_that_never_serves_are_no_violation() {
+    assert_eq!(anomalies(&[], |number| (10..60).contains(&number).then_some("busy")), [""; 0]);
+    assert_eq!(anomalies(&[], |_| Some("not the leader")), [""; 0]);
+}
+
+#[test]
+fn a_key_that_a_node_still_refuses_at_the_end_is_a_violation() {
+    let refused = |numbers: Range<u64>| {
+        let error = |number| (numbers.contains(&number) && number % 4 == 0).then_some("checksum");
+        anomalies(&[fault(1..8)], error)
+    };
+    assert_eq!(refused(80..100), [REFUSED_KEY]);
+    assert_eq!(refused(80..95), [""; 0]);
+}
+
+#[test]
+fn a_refused_cas_is_an_error_only_if_its_client_marks_a_correct_no() {
+    let plain = |number: u64| number.is_multiple_of(5).then_some("mismatch");
+    assert_eq!(anomalies_of("cas", &[], plain), [""; 0]);
+    assert_eq!(anomalies_of("write", &[], plain), [RELAPSE]);
+    let marking = |number| plain(number).or((number == 1).then_some(refusal::OTHER_VALUE));
+    assert_eq!(anomalies_of("cas", &[], marking), [RELAPSE]);
+}

@@ -1,0 +1,130 @@
+"""A durable register store on two nodes: n1 keeps the data, and n2 forwards to it and has a copy.
+
+Usage: claims.py NUMBER DATA ADDRESS,ADDRESS SWITCH. `claims.rs` lists the switches.
+With only SWITCH, its client. With `digest ADDRESS`, prints the position of a node.
+"""
+
+import contextlib
+import json
+import os
+import signal
+import socket
+import socketserver
+import sys
+import threading
+import time
+from typing import Any
+
+from breakwater_client import Client, Refused, Status, serve
+
+SWITCH = sys.argv[-1]
+
+
+def ask(address: str, *request: Any) -> Any:
+    host, port = address.split(":")
+    with socket.create_connection((host, int(port)), 1) as link:
+        link.sendall(json.dumps(request).encode() + b"\n")
+        reply = json.loads(link.makefile().readline())
+    if "refused" in reply:
+        raise Refused(reply["refused"])
+    return reply["value"]
+
+
+class Node:
+    def __init__(self, number: int, data: str, peers: list[str]) -> None:
+        self.leads = number == 1 or SWITCH == "lone-servers"
+        self.peers, self.lock, self.requests = peers, threading.Lock(), 0
+        self.path = os.path.join(data, "writes")
+        self.is_restarted = os.path.exists(self.path)
+        with open(self.path, "a+") as file:
+            file.seek(0)
+            self.writes = [] if SWITCH == "forgets" else [json.loads(line) for line in file]
+
+    def follow(self) -> None:
+        while SWITCH != "stays-behind" or not self.writes:
+            with contextlib.suppress(OSError, ValueError):
+                self.writes = ask(self.peers[0], "copy", None, None)
+            time.sleep(0.3)
+
+    def answer(self, f: str, key: int, value: Any) -> Any:
+        own = {"status": self.leads, "digest": len(self.writes), "copy": self.writes}
+        if f in own:
+            return own[f]
+        self.requests += 1
+        if SWITCH == "refuses-a-key" and not self.leads and key == 0 and f == "read":
+            raise Refused("bad checksum")
+        if SWITCH in ("refuses-often", "declares-refusals") and self.requests % 3 == 0:
+            raise Refused("try again")
+        if not self.leads:
+            return ask(self.peers[0], f, key, value)
+        if SWITCH == "panics" and self.requests == 9:
+            print("thread 'apply' panicked at src/log.rs:7:1:\nterm went back", flush=True)
+        if SWITCH == "logs-errors":
+            print("[ERROR] a request was late", flush=True)
+        with self.lock:
+            found = dict(self.writes).get(key)
+            if f == "read":
+                is_garbled = SWITCH in ("garbles", "fails-an-assertion") and self.requests % 3 == 0
+                return "#~" if is_garbled else found
+            if f == "cas" and found != value[0]:
+                if SWITCH == "refuses-cas-plainly":
+                    raise Refused("mismatch")
+                return False
+            self.writes.append([key, value[1] if f == "cas" else value])
+            with open(self.path, "a") as file:
+                print(json.dumps(self.writes[-1]), file=file, flush=True)
+                os.fsync(file.fileno())
+            return True
+
+
+def run_node(number: int, data: str, peers: list[str]) -> None:
+    node = Node(number, data, peers)
+
+    class Handler(socketserver.StreamRequestHandler):
+        def handle(self) -> None:
+            try:
+                try:
+                    reply = {"value": node.answer(*json.loads(self.rfile.readline()))}
+                except Refused as error:
+                    reply = {"refused": str(error)}
+                self.wfile.write(json.dumps(reply).encode() + b"\n")
+            except (OSError, ValueError):
+                pass
+
+    class Server(socketserver.ThreadingTCPServer):
+        allow_reuse_address = daemon_threads = True
+        request_queue_size = 100
+
+    if SWITCH == "hangs-at-sigterm" and not node.is_restarted:
+        signal.signal(signal.SIGTERM, signal.SIG_IGN)
+    if not node.leads:
+        threading.Thread(target=node.follow, daemon=True).start()
+    host, port = peers[number - 1].split(":")
+    Server((host, int(port)), Handler).serve_forever()
+
+
+class Registers(Client):
+    def call(self, f: str, key: Any = None, value: Any = None) -> Any:
+        return ask(f"n1:{self.port}" if SWITCH == "lone-servers" else self.address, f, key, value)
+
+    def status(self) -> Status:
+        return {"leads": self.call("status")}
+
+    def read(self, key: int, _: None) -> int | None:
+        found = self.call("read", key)
+        assert SWITCH != "fails-an-assertion" or found != "#~"
+        return None if found is None else int(found)
+
+    def write(self, key: int, value: int) -> None:
+        self.call("write", key, value)
+
+    def cas(self, key: int, value: list[int]) -> Any:
+        return self.call("cas", key, value)
+
+
+if len(sys.argv) == 2:
+    serve(Registers)
+elif sys.argv[1] == "digest":
+    print(ask(sys.argv[2], "digest", None, None), "same")
+else:
+    run_node(int(sys.argv[1]), sys.argv[2], sys.argv[3].split(","))

@@ -1,0 +1,113 @@
+//! The four claims of exit code 0. Each switch of `claims.py` breaks a claim or is a healthy habit, and meets each
+//! command that gives a verdict. CI has one command for each switch, and the full tier has the others.
+
+use std::fs;
+
+use test_runner::Requirement::{Python, Simulation};
+use test_runner::Test;
+
+use crate::binary::TestFolder;
+
+/// A switch, the fault of its runs, more lines of its adapter file, and the check that must notice it. A healthy habit
+/// has no check.
+type Case = (&'static str, &'static str, &'static str, Option<&'static str>);
+
+const KILL: &str = "kill n1";
+const DIGEST: &str =
+    r#"replica.digest = ["python3", "-S", "claims.py", "digest", "{{ address }}"]"#;
+const EMPTY_FAULT: &str =
+    r#"fault = [{ name = "cut", install = ["true"], heal = ["true"], sealed = true }]"#;
+
+const CASES: &[Case] = &[
+    ("forgets", KILL, "", Some("linearizable")),
+    ("stays-behind", KILL, DIGEST, Some("replicas")),
+    ("garbles", KILL, "", Some("serving")),
+    ("refuses-often", KILL, "", Some("serving")),
+    ("refuses-a-key", KILL, "", Some("serving")),
+    ("panics", KILL, "", Some("crash")),
+    ("hangs-at-sigterm", "restart n1", "", Some("")),
+    ("fails-an-assertion", KILL, "", Some("clients")),
+    ("lone-servers", "pause n2", "", Some("cluster")),
+    ("empty-fault", "command cut", EMPTY_FAULT, Some("faults")),
+    ("correct", "restart n1", DIGEST, None),
+    ("logs-errors", KILL, "", None),
+    ("refuses-cas-plainly", KILL, "", None),
+    ("declares-refusals", KILL, r#"client.expected = ["try again"]"#, None),
+];
+const COMMANDS: [&str; 5] = ["run", "suite", "hunt", "merge", "confirm"];
+
+pub(crate) fn tests() -> Vec<Test> {
+    let mut tests = Vec::new();
+    for (row, &case) in CASES.iter().enumerate() {
+        for (column, command) in COMMANDS.into_iter().enumerate() {
+            let name = format!("claims::{}::{command}", case.0);
+            let test = Test::ci(&name, &[Python, Simulation], move || check(case, command));
+            // A search is too slow for CI.
+            let is_sampled = column == [0, 1, 0, 3][row % 4];
+            tests.push(if is_sampled { test } else { test.in_full_tier() });
+        }
+    }
+    tests
+}
+
+fn project((switch, fault, more, _): Case) -> TestFolder {
+    let dir = TestFolder::new();
+    let write = |name, text: &str| fs::write(dir.path().join(name), text).expect("it is ours");
+    write("claims.py", include_str!("claims.py"));
+    write("breakwater_client.py", include_str!("../../examples/adapter/breakwater_client.py"));
+    let options = "nodes = 2, keys = 2, rate = 40, recovery-limit = '3s'";
+    let peers = "{{ peers | map(attribute='address') | join(',') }}";
+    write(
+        "adapter.toml",
+        &format!(
+            r#"format = 2
+            workloads = ["register"]
+            options = {{ {options} }}
+            node.start = ["python3", "-S", "claims.py", "{{{{ number }}}}", "{{{{ data }}}}", "{peers}", "{switch}"]
+            client.run = ["python3", "-S", "claims.py", "{switch}"]
+            client.concurrent = true
+            {more}"#
+        ),
+    );
+    let run = format!(
+        "adapter = 'adapter.toml', world = 'simulated', time-limit = '4s', step = ['3s for 300ms: {fault}']"
+    );
+    let matrix = "matrix = [{ workloads = ['register'], faults = ['none'], seeds = 2 }]";
+    write("ci.toml", &format!("reruns = 0\noptions = {{ {run} }}\n{matrix}"));
+    dir
+}
+
+fn check(case @ (_, fault, _, noticed_by): Case, command: &str) {
+    let dir = project(case);
+    let call = |line: &str| dir.run(&Vec::from_iter(line.split(' ')));
+    let suite = "suite ci.toml --seed=1 --jobs=1 --explain-budget=0s";
+    let single = || {
+        let line =
+            "run --adapter=adapter.toml --world=simulated --time-limit=4s --faults=none --seed=1";
+        let step = format!("--step=3s for 300ms: {fault}");
+        dir.run(&Vec::from_iter(line.split(' ').chain([step.as_str()])))
+    };
+    let ended = match command {
+        "run" => single(),
+        "suite" => call(suite),
+        "hunt" => call(&format!(
+            "hunt --adapter=adapter.toml --world=simulated --seed=1 --jobs=1 --budget=30s \
+             --findings=1 --explain-budget=0s --faults={}",
+            fault.split(' ').next().unwrap_or_default()
+        )),
+        "merge" => {
+            (1..=2).for_each(|it| drop(call(&format!("{suite} --shard={it}/2 --out=shard{it}"))));
+            call("merge shard1 shard2 --out=all")
+        }
+        _ => {
+            single();
+            call("confirm results/latest/scenario.toml --runs=2")
+        }
+    };
+    let Some(check) = noticed_by else { return ended.assert_code(0) };
+    assert!(matches!(ended.status.code(), Some(1..=3 | 125)), "{}", ended.said());
+    if command == "run" {
+        let lines = ["Invalid", "Unknown"].map(|verdict| format!("{verdict}  {check}"));
+        assert!(lines.iter().any(|it| ended.stdout.contains(it)), "{}", ended.stdout);
+    }
+}
