@@ -72,7 +72,8 @@ fn project((switch, fault, more, _): Case) -> TestFolder {
     let run = format!(
         "adapter = 'adapter.toml', world = 'simulated', time-limit = '4s', step = ['3s for 300ms: {fault}']"
     );
-    let matrix = "matrix = [{ workloads = ['register'], faults = ['none'], seeds = 2 }]";
+    let matrix =
+        "matrix = [{ workloads = ['register'], faults = ['none'], options = [{}, { keys = 3 }] }]";
     write("ci.toml", &format!("reruns = 0\noptions = {{ {run} }}\n{matrix}"));
     dir
 }

@@ -10,7 +10,7 @@
 //! 4. Leaders are killed one after the other, and the nodes that take over return the latest writes. A cluster that
 //!    survives the loss of `f` nodes, and in which a single node cannot serve, has `2f + 1` members.
 //!
-//! A client may ask another node than its own. So one follower is paused, and if its client still gets answers,
+//! A client may ask another node than its own. So nodes are paused, and if the client of one still gets answers,
 //! only digests and step 4 count.
 //!
 //! The reads of steps 2 and 4 are no part of the history, because a follower may rightly lag.
@@ -293,18 +293,27 @@ impl Probe<'_> {
         }
     }
 
-    /// Pauses one follower, and returns it if its client gets an answer all the same.
-    async fn node_whose_client_routes(&mut self) -> Result<Option<NodeId>, String> {
-        let can_pause = |node: &&NodeId| {
-            **node != self.leader
-                && self.cluster.service_of(**node).exposures.contains(&Exposure::Pause)
-        };
-        let follower = self.cluster.client_facing_nodes().iter().rfind(can_pause);
-        let (Some(&node), Some(reads), None) =
-            (follower, &self.reads, &self.options.adapter_file().external)
-        else {
-            return Ok(None);
-        };
+    /// A node whose client gets answers while the node is paused. Two nodes are tried, followers first, because one
+    /// may be the node that all clients ask.
+    async fn node_whose_client_routes(&self) -> Result<Option<NodeId>, String> {
+        let mut nodes = self.cluster.client_facing_nodes().to_vec();
+        nodes.retain(|node| self.cluster.service_of(*node).exposures.contains(&Exposure::Pause));
+        nodes.sort_by_key(|node| *node == self.leader);
+        let can_pause = self.options.adapter_file().external.is_none();
+        let Some(reads) = self.reads.as_ref().filter(|_| can_pause) else { return Ok(None) };
+        for node in nodes.into_iter().take(2) {
+            if self.is_answered_while_paused(node, reads).await? {
+                return Ok(Some(node));
+            }
+        }
+        Ok(None)
+    }
+
+    async fn is_answered_while_paused(
+        &self,
+        node: NodeId,
+        reads: &ReadsWithData,
+    ) -> Result<bool, String> {
         let mut client =
             self.system.workload_client(node, self.cluster.address(node), reads.workload);
         let (request, limit) = (&reads.latest[0], self.options.spec.operation_timeout);
@@ -313,7 +322,7 @@ impl Probe<'_> {
         for _ in 0..2 {
             let began = Instant::now();
             if read(client.as_mut(), request, limit).await.is_err() {
-                return Ok(None);
+                return Ok(false);
             }
             took = began.elapsed();
         }
@@ -327,9 +336,9 @@ impl Probe<'_> {
         let Ok(early) = early else {
             // The node would log an error if its client went away.
             let _ = answer.await;
-            return Ok(None);
+            return Ok(false);
         };
-        Ok(early.is_ok().then_some(node))
+        Ok(early.is_ok())
     }
 
     /// Waits until every node that answers reads has the data of the leader.
