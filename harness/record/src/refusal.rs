@@ -1,7 +1,9 @@
 //! Tells a correct "no" from other errors of a history. Both end in `fail`, but a `cas` that found
 //! another value was served, and a write that a follower turned away was not.
 //!
-//! The errors below are part of the format of stored histories, so their words must not change.
+//! The errors below are part of the format of stored histories, so their words must not change. No checker
+//! draws a conclusion from them. A client whose `cas` compares as reliably as a linearizable read uses
+//! `history::OTHER_VALUE` instead.
 
 /// The prefix that marks an error as a correct refusal, such as a `cas` that found another value.
 const MARK: &str = "answered no: ";

@@ -175,6 +175,12 @@ impl<'a> Findings<'a> {
         Check { reason, anomalies: self.shown, measurements, ..Check::new(name, verdict, summary) }
     }
 
+    /// The check, for a checker that has found an anomaly.
+    pub(super) fn into_invalid(self, name: &str) -> Check {
+        let summary = self.summary();
+        Check { anomalies: self.shown, ..Check::new(name, Verdict::Invalid, summary) }
+    }
+
     /// A summary such as `found 2 lost-element, 1 duplicate-element`.
     fn summary(&self) -> String {
         let counts: Vec<String> =

@@ -20,6 +20,8 @@ pub const UNWRITTEN_VALUE: &str = "unwritten-value";
 pub const VANISHED_WRITE: &str = "vanished-write";
 /// A violation of linearizability that no other kind describes.
 pub const IMPOSSIBLE_RESULT: &str = "impossible-result";
+/// A `cas` was refused because of the register's value, although the register had the expected value.
+pub const FALSE_REFUSAL: &str = "false-refusal";
 
 /// Each kind, with its name in a sentence and with what its example shows.
 const WORDS: [(&str, &str, &str); 8] = [

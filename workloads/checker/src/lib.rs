@@ -37,6 +37,7 @@ mod monotonic;
 pub mod online;
 mod order;
 mod process_order;
+mod refusals;
 mod regular;
 #[cfg(test)]
 pub(crate) mod script;

@@ -83,7 +83,7 @@ macro_rules! at_one_moment {
 /// Checkers without a table of their own.
 const SINGLE: &[CheckerInfo] = &[
     // One line for each linearizable object.
-    object(REGISTERS, at_one_moment!("Each key is one register"), check_object::<Register>),
+    object(REGISTERS, at_one_moment!("Each key is one register"), crate::refusals::check_registers),
     object(
         &["versioned-register"],
         at_one_moment!(

@@ -17,6 +17,19 @@ use super::{EventKind, Float, Value};
 const FIELDS: [&str; 10] =
     ["index", "time", "scheduled", "process", "type", "f", "key", "value", "error", "node"];
 
+/// The field of Jepsen's `assign` operations which says that the consumer starts again at the
+/// beginning. Events have no further fields, so it moves into the value, beside `keys`.
+pub const SEEK_TO_BEGINNING: &str = "seek-to-beginning?";
+
+/// The value of an event of the function `f`, with the field [`SEEK_TO_BEGINNING`] if that `seeks`.
+pub(crate) fn with_seek(f: &str, value: Value, seeks: bool) -> Value {
+    if !seeks || f != "assign" {
+        return value;
+    }
+    let fields = [("keys", value), (SEEK_TO_BEGINNING, Value::Bool(true))];
+    Value::Map(fields.into_iter().map(|(name, value)| (Value::from(name), value)).collect())
+}
+
 /// The fields of a line; a missing one is none.
 pub(super) struct Line {
     pub(super) index: Option<i64>,
@@ -120,6 +133,9 @@ pub(super) fn parse_line(
     let (has_value, has_key, has_time) = (is_there(&value), is_there(&key), time.is_some());
     let known = Known { kind, f: &f, has_value, has_key, has_time };
     unread.check(&known, &others, names).map_err(|why| Unfit::Field("value", why))?;
+    let seeks =
+        others.iter().any(|(name, it)| name == SEEK_TO_BEGINNING && *it == Value::Bool(true));
+    let value = with_seek(&f, value.unwrap_or_default(), seeks);
     Ok(Line {
         index,
         time: times.read(time.as_ref()),
@@ -128,7 +144,7 @@ pub(super) fn parse_line(
         kind,
         f,
         key: key.filter(|key| !key.is_null()),
-        value: value.unwrap_or_default(),
+        value,
         error: error.filter(|it| !it.is_null()).map(text),
         node: node.filter(|it| !it.is_null()).map(text),
     })

@@ -51,8 +51,11 @@ mod value;
 mod tests;
 
 pub use event::{Event, EventKind, Process};
+pub use fields::SEEK_TO_BEGINNING;
 pub use names::Names;
-pub use operation::{HistoryError, Operation, Outcome, Pairing, ProcessReuse, operations};
+pub use operation::{
+    HistoryError, OTHER_VALUE, Operation, Outcome, Pairing, ProcessReuse, operations,
+};
 pub use reader::{EventReader, FORMATS, Format, Keyed, ReadOptions};
 pub use recording::{
     EventOrder, Recording, RecordingError, RecordingOptions, StreamPart, check_stream_part, record,

@@ -7,6 +7,11 @@ use thiserror::Error;
 use super::shared::Shared;
 use super::{Event, EventKind, Process, Value};
 
+/// The error of a failed `cas` which says that the register did not hold the expected value at some
+/// moment of the operation. Every other failure says only that the operation had no effect. The words
+/// are part of the format of histories.
+pub const OTHER_VALUE: &str = "answered no: it has another value";
+
 /// Outcome of an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Outcome {

@@ -43,12 +43,12 @@ use report::checklist::{self, DURABILITY};
 use report::operations::pair_events;
 use report::results::RunFacts;
 use workloads::checker::kinds::{
-    self, COUNTER_TOO_LOW, IMPOSSIBLE_RESULT, LOSSES, POSSIBLE_LOSS, STALE_READ, VANISHED_WRITE,
-    WENT_BACK,
+    self, COUNTER_TOO_LOW, FALSE_REFUSAL, IMPOSSIBLE_RESULT, LOSSES, POSSIBLE_LOSS, STALE_READ,
+    VANISHED_WRITE, WENT_BACK,
 };
 use workloads::checker::{Anomaly, Budget, Check, Verdict};
 use workloads::history::effect::Effects;
-use workloads::history::{Event, Value};
+use workloads::history::{Event, OTHER_VALUE, Value};
 
 use self::stale_reads::StaleReadVerdict;
 use crate::budget::CheckBudget;
@@ -95,8 +95,15 @@ pub fn name(checks: Vec<Check>, history: History<'_>) -> Vec<Check> {
     if !checks.iter().any(has_wrong_data) {
         return checks;
     }
+    // A false refusal has its name already, and must not change the names of wrong reads.
+    let mut events = history.events.to_vec();
+    for event in &mut events {
+        event.error.take_if(|error| *error == OTHER_VALUE);
+    }
+    let is_of_refusals = |check: &Check| check.anomalies.iter().any(|it| it.kind == FALSE_REFUSAL);
     let invalid = checks.iter().filter(|it| has_wrong_data(it) && it.name != DURABILITY);
-    let found = find(&Vec::from_iter(invalid), history);
+    let invalid = Vec::from_iter(invalid.filter(|it| !is_of_refusals(it)));
+    let found = find(&invalid, History { events: &events, ..history });
     let named = |check| if has_wrong_data(&check) { with_anomalies(check, &found) } else { check };
     checks.into_iter().map(named).collect()
 }

@@ -119,7 +119,7 @@ async fn register(connection: &mut Connection, invocation: &Invocation) -> Resul
                 failure: Vec::new(),
             };
             if connection.conditional_txn(request).await?.is_none() {
-                return Err(Failure::Refused(refusal::OTHER_VALUE));
+                return Err(Failure::Refused(workloads::history::OTHER_VALUE));
             }
         }
         _ => return Err(Failure::unknown(invocation)),

@@ -30,7 +30,8 @@
 //! A send with an unknown outcome took effect if any message of its operation was polled. A process
 //! that uses `subscribe` may get other keys at any time, so its polls may skip and go back between
 //! operations. Polls count whatever the outcome of their operation is, but after one that failed, a
-//! consumer may have gone back to where it stood before.
+//! consumer may have gone back to where it stood before. After an `assign` that seeks to the beginning,
+//! the consumer's earlier polls do not count.
 
 mod cycles;
 mod judge;

@@ -45,13 +45,13 @@ pub(super) fn check_process_orders<'a>(
         let process = processes.entry(operation.process).or_default();
         match action {
             Action::Other => {}
-            Action::Keys { keys, subscribed } => {
+            Action::Keys { keys, subscribed, seeks } => {
                 if *subscribed {
                     subscribers.insert(operation.process);
                 }
                 if operation.outcome != Outcome::Fail {
-                    process.polled.retain(|key, _| keys.contains(key));
-                    process.aborted.retain(|key, _| keys.contains(key));
+                    process.polled.retain(|key, _| !seeks && keys.contains(key));
+                    process.aborted.retain(|key, _| !seeks && keys.contains(key));
                 }
             }
             Action::Data { sent, polled } => {

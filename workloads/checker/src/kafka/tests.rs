@@ -205,3 +205,13 @@ fn polls_count_in_operations_that_did_not_succeed() {
         }
     }
 }
+
+#[test]
+fn a_consumer_may_go_back_only_after_a_seek() {
+    let with = |assigned: &str| {
+        let all = poll(1, &[(0, 7), (1, 8)]);
+        history(&[send(0, 7, 0), send(0, 8, 1), all.clone(), format!("1 assign {assigned}"), all])
+    };
+    invalid(&with("[1]"), "nonmonotonic-poll");
+    valid(&with(r#"{"keys":[1],"seek-to-beginning?":true}"#));
+}

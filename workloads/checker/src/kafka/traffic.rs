@@ -1,6 +1,6 @@
 //! Parses sends and polls.
 
-use history::{Operation, Outcome, Value};
+use history::{Operation, Outcome, SEEK_TO_BEGINNING, Value};
 use rustc_hash::FxHashMap;
 
 use crate::findings::format_truncated;
@@ -26,8 +26,9 @@ pub(super) struct Transport {
 pub(super) enum Action {
     /// `send`, `poll` or `txn`.
     Data { sent: Vec<Transport>, polled: Vec<Transport> },
-    /// `assign` and `subscribe`: the keys that are used from now on.
-    Keys { keys: Vec<u32>, subscribed: bool },
+    /// `assign` and `subscribe`: the keys that are used from now on, and whether the consumer goes
+    /// back to their beginning.
+    Keys { keys: Vec<u32>, subscribed: bool, seeks: bool },
     /// Any other operation, such as a deliberate crash of a client.
     Other,
 }
@@ -157,9 +158,12 @@ impl<'a> Traffic<'a> {
                 Some(Action::Data { sent, polled })
             }
             f @ ("assign" | "subscribe") => {
-                let list = operation.invoked.as_list()?;
+                let list = operation.invoked.get("keys").unwrap_or(&operation.invoked).as_list()?;
+                let seeks = [&operation.invoked, &operation.result]
+                    .into_iter()
+                    .any(|value| value.get(SEEK_TO_BEGINNING) == Some(&Value::Bool(true)));
                 let keys = list.iter().map(|key| self.key(key)).collect();
-                Some(Action::Keys { keys, subscribed: f == "subscribe" })
+                Some(Action::Keys { keys, subscribed: f == "subscribe", seeks })
             }
             _ => Some(Action::Other),
         }

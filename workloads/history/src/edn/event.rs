@@ -7,7 +7,7 @@ use smol_str::SmolStr;
 use super::bytes::Bytes;
 use super::value::ValueReader;
 use crate::clients::{Clients, client_number};
-use crate::fields::text;
+use crate::fields::{SEEK_TO_BEGINNING, text, with_seek};
 use crate::names::Names;
 use crate::source::{ReadError, TruncatedTail};
 use crate::times::Times;
@@ -57,6 +57,7 @@ struct Fields {
     /// Whether the value was a tagged tuple; `key` is then its key.
     tuple: bool,
     has_value: bool,
+    seeks: bool,
     /// Unrecognised fields, which may hold data that the known ones lack.
     others: Others,
     /// Fields that have another name in the history.
@@ -204,6 +205,7 @@ impl<'a> EdnReader<'a> {
             "key" if !fields.tuple => fields.key = Some(value),
             "error" if !value.is_null() => fields.error = Some(text(value)),
             "node" if !value.is_null() => fields.node = Some(text(value)),
+            SEEK_TO_BEGINNING => fields.seeks = value == Value::Bool(true),
             name if canonical_field(name).is_some() => fields.others.push((name.into(), value)),
             _ => {}
         }
@@ -293,9 +295,9 @@ impl<'a> EdnReader<'a> {
             scheduled: None,
             process,
             kind,
+            value: with_seek(&f, fields.value, fields.seeks),
             f,
             key: fields.key,
-            value: fields.value,
             error: fields.error,
             node: fields.node,
         }))

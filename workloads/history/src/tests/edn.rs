@@ -28,6 +28,18 @@ fn check_value(text: &str, json: &str) {
 }
 
 #[test]
+fn a_seek_to_the_beginning_moves_into_the_value() {
+    for text in [
+        "{:process 0 :type :invoke :f :assign :value [4] :seek-to-beginning? true}",
+        r#"{"process":0,"type":"invoke","f":"assign","value":[4],"seek-to-beginning?":true}"#,
+    ] {
+        let value = |text: &str| read(text, Keyed::ByTag).unwrap()[0].value.to_string();
+        assert_eq!(value(text), r#"{"keys":[4],"seek-to-beginning?":true}"#);
+        assert_eq!(value(&text.replace("true", "false")), "[4]");
+    }
+}
+
+#[test]
 fn one_history_in_all_its_forms() {
     let a = ":type :invoke, :process 3, :f :read, :value nil";
     let b = ":type :ok :process 3 :f :read :value 7";

@@ -2,7 +2,6 @@
 //! by padding.
 
 use bytes::Bytes;
-use record::refusal;
 use workloads::generator::Invocation;
 use workloads::history::Value;
 
@@ -46,7 +45,7 @@ pub(super) async fn apply(
             };
             let new = padding.stored(&pair[1]);
             if !connection.kv.compare_and_set(key, expected, new).await?.swapped {
-                return Err(Failure::Refused(refusal::OTHER_VALUE));
+                return Err(Failure::Refused(workloads::history::OTHER_VALUE));
             }
         }
         _ => return Err(Failure::unknown(invocation)),
