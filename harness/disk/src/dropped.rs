@@ -1,5 +1,6 @@
 //! Data that a failed fsync has dropped. Linux marks its pages as clean: programs still read it, no
-//! later fsync writes it, and a power loss shows what the disk really has.
+//! later fsync writes it, and a power loss shows what the disk really has. So does a read past the
+//! cache: one with O_DIRECT, or one after the page was evicted.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -36,6 +37,14 @@ pub(crate) struct DroppedRange {
 /// The dropped pages of a disk, by file and offset.
 #[derive(Debug, Default)]
 pub(crate) struct Dropped(BTreeMap<(u64, u64), Page>);
+
+/// The pages that POSIX_FADV_DONTNEED evicts from a file of `size` bytes: those that lie wholly in the
+/// range, and the last one if the range reaches the end. A `length` of 0 means the rest of the file.
+pub fn advised_pages(offset: u64, length: u64, size: u64) -> Range<u64> {
+    let end = offset.saturating_add(length);
+    let end = if length == 0 || end == size { u64::MAX } else { end / PAGE * PAGE };
+    offset.div_ceil(PAGE).saturating_mul(PAGE)..end
+}
 
 /// Splits a range at the multiples of `unit`.
 pub(crate) fn split_at_multiples(range: Range<u64>, unit: u64) -> impl Iterator<Item = Range<u64>> {
@@ -90,6 +99,29 @@ impl Dropped {
             model == DiskModel::Ext4 || page.on_disk.iter().all(Option::is_none)
         };
         self.0.extract_if(pages, is_saved).for_each(drop);
+    }
+
+    /// Replaces the dropped bytes among `bytes`, which were read at `offset`, by those on the disk.
+    pub(crate) fn overlay(&self, file: u64, offset: u64, bytes: &mut [u8]) {
+        let end = offset.saturating_add(bytes.len() as u64);
+        for (&(_, start), page) in self.0.range((file, offset / PAGE * PAGE)..(file, end)) {
+            for (at, byte) in (start..).zip(&page.on_disk) {
+                if let Some(byte) = byte.filter(|_| (offset..end).contains(&at)) {
+                    bytes[(at - offset) as usize] = byte;
+                }
+            }
+        }
+    }
+
+    /// The offsets of the dropped pages of a file that begin in `range`.
+    pub(crate) fn pages(&self, file: u64, range: Range<u64>) -> Vec<u64> {
+        let pages = self.0.range((file, range.start)..(file, range.end.max(range.start)));
+        pages.map(|(&(_, start), _)| start).collect()
+    }
+
+    /// Resets the dropped bytes of one page to what is really on the disk.
+    pub(crate) fn evict(&mut self, file: u64, page: u64) -> io::Result<()> {
+        Dropped(self.0.remove_entry(&(file, page)).into_iter().collect()).revert().map(drop)
     }
 
     /// Resets the dropped bytes of all files to what is really on the disk.

@@ -28,6 +28,7 @@ mod undo;
 mod tests;
 
 pub use conditions::{DiskConditions, DiskCounters, Syncs};
+pub use dropped::advised_pages;
 pub use inode::{Inode, find_descriptors_in};
 pub use model::{DiskModel, NameRule, PAGE, SECTOR};
 pub use power::{PROBE, PowerLoss, ROOM, Unsynced};

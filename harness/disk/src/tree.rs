@@ -459,6 +459,21 @@ impl Tree {
         }
     }
 
+    /// The offsets of the pages of a file that begin in `range`, and have data that a failed sync dropped.
+    pub fn dropped_pages(&self, number: u64, range: Range<u64>) -> Vec<u64> {
+        self.dropped.pages(number, range)
+    }
+
+    /// Takes one of the [`Tree::dropped_pages`] out of the cache, so that reads get what the disk has.
+    pub fn evict(&mut self, number: u64, page: u64) -> io::Result<()> {
+        self.dropped.evict(number, page)
+    }
+
+    /// Turns the `bytes` that were read at `offset` into those that a read past the cache gets.
+    pub fn bypass_cache(&self, number: u64, offset: u64, bytes: &mut [u8]) {
+        self.dropped.overlay(number, offset, bytes);
+    }
+
     /// Deletes the files whose removal has become durable.
     fn release(&mut self) {
         while let Some(Saved { name, inode }) = self.undo.released.pop() {

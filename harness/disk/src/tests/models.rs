@@ -256,6 +256,33 @@ fn the_retry_of_a_failed_sync_saves_nothing() {
 }
 
 #[test]
+fn a_read_past_the_cache_misses_what_a_failed_sync_has_dropped() {
+    let mut disk = Disk::new(Ext4);
+    disk.write("log", 0, &[b'a'; 3 * PAGE]);
+    disk.sync("log");
+    disk.write("log", 0, &[b'b'; 3 * PAGE]);
+    disk.fail_sync("log");
+    disk.write("log", 2 * PAGE, b"c");
+    let (log, path) = (disk.number("log"), disk.folder.path().join("files/log"));
+    let mut direct = *b"bbcb";
+    disk.tree.bypass_cache(log, 2 * PAGE as u64 - 2, &mut direct);
+    assert_eq!(&direct, b"aacb");
+
+    let mut evict = |offset, length| {
+        let pages = crate::advised_pages(offset, length, 3 * PAGE as u64);
+        for page in disk.tree.dropped_pages(log, pages) {
+            disk.tree.evict(log, page).unwrap();
+        }
+        Vec::from_iter(std::fs::read(&path).unwrap().into_iter().step_by(PAGE))
+    };
+    assert_eq!(evict(1, PAGE as u64), b"bbc", "no page lies wholly in the range");
+    assert_eq!(evict(1, 0), b"bac");
+    assert_eq!(evict(0, 0), b"aac");
+    disk.sync("log");
+    assert_eq!(disk.state_after(Unsynced::Lost), "log=a*8192,c*1,b*4095");
+}
+
+#[test]
 fn a_sync_of_a_range_saves_its_pages_only() {
     let sync_middle = |disk: &mut Disk| {
         disk.write("log", 0, &[b'a'; 3 * PAGE]);

@@ -37,6 +37,9 @@ pub trait Device: Send + Sync {
         self.sync_all();
     }
 
+    /// Notes that the kernel is about to evict the pages of a file that begin in this range.
+    fn evict(&self, _file: u64, _pages: std::ops::Range<u64>) {}
+
     /// See [`disk::Tree::changes`]; none if the device does not count them.
     fn changes(&self) -> Option<u64> {
         None

@@ -221,11 +221,11 @@ impl Filesystem for FileSystem {
         handle: FileHandle,
         offset: u64,
         size: u32,
-        _: OpenFlags,
+        flags: OpenFlags,
         _: Option<LockOwner>,
         reply: ReplyData,
     ) {
-        match self.read_file(handle.0, offset, size) {
+        match self.read_file(handle.0, offset, size, flags.0) {
             Ok(bytes) => reply.data(&bytes),
             Err(error) => reply.error(error.into()),
         }

@@ -115,6 +115,15 @@ impl Device for FuseDevice {
         self.shared.sync_file_system(is_awaited);
     }
 
+    fn evict(&self, file: u64, pages: std::ops::Range<u64>) {
+        let tree = &mut self.shared.lock().tree;
+        for page in tree.dropped_pages(file, pages) {
+            if let Err(error) = tree.evict(file, page) {
+                tracing::warn!("cannot evict a page: {error}");
+            }
+        }
+    }
+
     fn changes(&self) -> Option<u64> {
         Some(self.shared.lock().tree.change_count())
     }

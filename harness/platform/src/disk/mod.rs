@@ -15,7 +15,8 @@
 //! requests. The undo log is limited; changes beyond the limit become durable.
 //!
 //! Requires a mount namespace of the harness and /dev/fuse. Not modelled: permissions and times.
-//! The kernel passes on neither sync(2) nor syncfs(2); they come from the watcher of the nodes' processes.
+//! The kernel passes on neither sync(2), syncfs(2) nor fadvise(2); they come from the watcher of the nodes'
+//! processes.
 
 mod bit_rot;
 mod damage;

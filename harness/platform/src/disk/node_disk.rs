@@ -142,6 +142,12 @@ impl Disk {
         self.device.sync_all();
     }
 
+    /// Notes that a node is about to evict a range of `file` from the cache, with POSIX_FADV_DONTNEED.
+    pub(crate) fn evict(&self, file: &std::fs::Metadata, offset: u64, length: u64) {
+        use std::os::unix::fs::MetadataExt;
+        self.device.evict(file.ino(), disk::advised_pages(offset, length, file.len()));
+    }
+
     /// Performs syncfs(2) for a node that runs. On a slow or stuck disk it waits only as long as
     /// `is_awaited`.
     pub fn sync_file_system(&self, is_awaited: &dyn Fn() -> bool) {

@@ -111,7 +111,13 @@ impl FileSystem {
         attributes(inode.number, &inode.metadata()?)
     }
 
-    pub(super) fn read_file(&self, handle: u64, offset: u64, size: u32) -> io::Result<Vec<u8>> {
+    pub(super) fn read_file(
+        &self,
+        handle: u64,
+        offset: u64,
+        size: u32,
+        flags: i32,
+    ) -> io::Result<Vec<u8>> {
         let open = self.0.lock().open_file(handle)?;
         let mut bytes = vec![0; size as usize];
         let mut length = 0;
@@ -122,6 +128,9 @@ impl FileSystem {
             }
         }
         bytes.truncate(length);
+        if flags & libc::O_DIRECT != 0 {
+            self.0.lock().tree.bypass_cache(open.inode.number, offset, &mut bytes);
+        }
         Ok(bytes)
     }
 

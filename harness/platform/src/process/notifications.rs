@@ -16,6 +16,9 @@ use crate::wait::wait_readable;
 const ARCHITECTURE: u32 = if cfg!(target_arch = "aarch64") { 0xc000_00b7 } else { 0xc000_003e };
 const CALLS: [libc::c_long; 4] =
     [libc::SYS_sync, libc::SYS_syncfs, libc::SYS_wait4, libc::SYS_waitid];
+/// The calls that are intercepted only if the argument at this position has this value.
+const CALLS_WITH_ARGUMENT: [(libc::c_long, usize, u32); 2] =
+    [(libc::SYS_ftruncate, 1, 0), (libc::SYS_fadvise64, 3, libc::POSIX_FADV_DONTNEED as u32)];
 
 /// The descriptor at which the system calls that the seccomp filter intercepts arrive.
 #[derive(Debug)]
@@ -38,6 +41,8 @@ pub(super) enum CallKind {
     SyncFileSystem { descriptor: i32 },
     /// ftruncate(2) to the length 0.
     Truncate { descriptor: i32 },
+    /// fadvise(2) with POSIX_FADV_DONTNEED.
+    Evict { descriptor: i32, offset: u64, length: u64 },
     /// wait4(2) or waitid(2).
     Wait,
 }
@@ -79,6 +84,10 @@ impl Listener {
             libc::SYS_sync => CallKind::Sync,
             libc::SYS_syncfs => CallKind::SyncFileSystem { descriptor: call.data.args[0] as i32 },
             libc::SYS_ftruncate => CallKind::Truncate { descriptor: call.data.args[0] as i32 },
+            libc::SYS_fadvise64 => {
+                let [descriptor, offset, length, ..] = call.data.args;
+                CallKind::Evict { descriptor: descriptor as i32, offset, length }
+            }
             _ => CallKind::Wait,
         };
         (result == 0).then_some(Call { id: call.id, thread: call.pid.cast_signed(), kind })
@@ -125,13 +134,21 @@ fn filter() -> Vec<libc::sock_filter> {
         allow,
         load(offset_of!(libc::seccomp_data, nr)),
     ];
-    let length = offset_of!(libc::seccomp_data, args) + size_of::<u64>();
-    let of_truncation =
-        [skip_if(libc::SYS_ftruncate as u32, 1), allow, load(length), skip_if(0, 1)];
-    for (position, call) in CALLS.into_iter().enumerate() {
-        filter.push(skip_if(call as u32, (CALLS.len() - position + of_truncation.len()) as u8));
+    let notify = instruction(libc::BPF_RET, libc::SECCOMP_RET_USER_NOTIF, 0);
+    let skip_unless = |value, skipped| libc::sock_filter { jf: skipped, ..skip_if(value, 0) };
+    for call in CALLS {
+        filter.extend([skip_unless(call as u32, 1), notify]);
     }
-    filter.extend(of_truncation);
-    filter.extend([allow, instruction(libc::BPF_RET, libc::SECCOMP_RET_USER_NOTIF, 0)]);
+    for (call, position, value) in CALLS_WITH_ARGUMENT {
+        let argument = load(offset_of!(libc::seccomp_data, args) + position * size_of::<u64>());
+        filter.extend([
+            skip_unless(call as u32, 4),
+            argument,
+            skip_unless(value, 1),
+            notify,
+            allow,
+        ]);
+    }
+    filter.push(allow);
     filter
 }

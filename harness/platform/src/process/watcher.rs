@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! node ── sync, syncfs ──> watcher ──> a thread that syncs the node's disk; FUSE does not pass them on
+//!      ── fadvise ───────> watcher ──> the node's disk evicts the pages; FUSE does not pass it on either
 //!      ── wait ──────────> watcher ──> a scan, so that every child is known before it is reaped
 //!      ── ftruncate ─────> watcher ──> success for a pipe with assertions
 //! ```
@@ -11,7 +12,6 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
 use std::sync::{Arc, Weak};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -104,11 +104,13 @@ impl Watcher {
                 } else {
                     listener.pass_on(call);
                 }
+            } else if matches!(call.kind, CallKind::Evict { .. }) && self.disks.lock().is_empty() {
+                listener.pass_on(call);
             } else {
                 // A slow disk must hold up only the caller. Each thread of a node has one call at most.
                 let watcher = Arc::clone(&self);
-                if thread::Builder::new().spawn(move || watcher.sync(call)).is_err() {
-                    self.sync(call);
+                if thread::Builder::new().spawn(move || watcher.call_on_disk(call)).is_err() {
+                    self.call_on_disk(call);
                 }
             }
             if Instant::now() >= deadline {
@@ -118,24 +120,37 @@ impl Watcher {
         self.children().scan();
     }
 
-    fn sync(&self, call: Call) {
+    fn call_on_disk(&self, call: Call) {
         let Ok(listener) = &self.listener else { return };
-        match self.disk_of(call) {
-            Some(disk) => {
+        match (self.disk_of(call), call.kind) {
+            (Some(disk), CallKind::Evict { descriptor, offset, length }) => {
+                if let Some(file) = file_of(call, descriptor) {
+                    disk.evict(&file, offset, length);
+                }
+                listener.pass_on(call);
+            }
+            (Some(disk), _) => {
                 disk.sync_file_system(&|| listener.is_awaited(call));
                 listener.reply_success(call);
             }
-            None => listener.pass_on(call),
+            (None, _) => listener.pass_on(call),
         }
     }
 
-    /// The disk of the caller's node, if the call syncs it.
+    /// The disk of the caller's node, if the call concerns it.
     fn disk_of(&self, call: Call) -> Option<Arc<Disk>> {
         let node = self.children().node_of(call.thread)?;
         let disk = self.disks.lock().get(&node)?.upgrade()?;
-        let CallKind::SyncFileSystem { descriptor } = call.kind else { return Some(disk) };
-        let device = |path: &Path| path.metadata().ok().map(|metadata| metadata.dev());
-        let named = device(format!("/proc/{}/fd/{descriptor}", call.thread).as_ref())?;
-        (named == device(&disk.root())?).then_some(disk)
+        let (CallKind::SyncFileSystem { descriptor } | CallKind::Evict { descriptor, .. }) =
+            call.kind
+        else {
+            return Some(disk);
+        };
+        (file_of(call, descriptor)?.dev() == disk.root().metadata().ok()?.dev()).then_some(disk)
     }
+}
+
+/// The file of one of the caller's descriptors.
+fn file_of(call: Call, descriptor: i32) -> Option<std::fs::Metadata> {
+    std::fs::metadata(format!("/proc/{}/fd/{descriptor}", call.thread)).ok()
 }

@@ -61,12 +61,14 @@ impl Transfer {
     fn of_call(tracee: Tracee, number: i64, arguments: [u64; 6]) -> Result<Transfer, Trouble> {
         let [_, address, length, at, _, flags] = arguments;
         let (at, flags) = match number {
-            SYS_pwrite64 | SYS_preadv | SYS_pwritev => (Some(at), 0),
+            SYS_pread64 | SYS_pwrite64 | SYS_preadv | SYS_pwritev => (Some(at), 0),
             SYS_preadv2 | SYS_pwritev2 => ((at != u64::MAX).then_some(at), flags as i32),
             _ => (None, 0),
         };
         match number {
-            SYS_read | SYS_write | SYS_pwrite64 => Ok(Transfer::single(address, length, at, flags)),
+            SYS_read | SYS_write | SYS_pread64 | SYS_pwrite64 => {
+                Ok(Transfer::single(address, length, at, flags))
+            }
             _ => Transfer::vectored(tracee, (address, length), at, flags),
         }
     }
@@ -228,6 +230,7 @@ impl World {
         let tracee = self.caller(id)?.tracee;
         let at = read.at.unwrap_or(0);
         read.check_alignment(open, at)?;
+        self.bypass_cache(open, at, read.length())?;
         with_buffer(read.length(), |data| {
             let length = open.descriptor.read_at(data, at)?;
             let mut rest = &data[..length];
@@ -243,8 +246,20 @@ impl World {
         })
     }
 
-    /// Fails for a read that O_DIRECT does not allow.
-    pub(super) fn check_direct_read(&mut self, id: Id, number: i64) -> Result<(), Trouble> {
+    /// Lets a read with O_DIRECT get what the disk has. Its pages are evicted for that, which Linux may
+    /// do with a clean page at any time.
+    fn bypass_cache(&mut self, open: &OpenFile, at: u64, length: u64) -> Result<(), Trouble> {
+        if let Some(file) = open.on_disk.as_ref().filter(|_| length > 0)
+            && open.flags()? & O_DIRECT != 0
+        {
+            let pages = at / PAGE * PAGE..at.saturating_add(length);
+            self.disks.get(file.node)?.evict(file.inode.number, pages)?;
+        }
+        Ok(())
+    }
+
+    /// Fails for a read that O_DIRECT does not allow, and lets the others bypass the cache.
+    pub(super) fn prepare_direct_read(&mut self, id: Id, number: i64) -> Result<(), Trouble> {
         if self.file_calls.flags_in_use & O_DIRECT == 0 {
             return Ok(());
         }
@@ -254,10 +269,10 @@ impl World {
         let at = read.at.map_or_else(|| open.position(), Ok)?;
         // The end of the file need not be aligned.
         if at >= open.descriptor.metadata()?.len() {
-            Ok(())
-        } else {
-            read.check_alignment(&open, at)
+            return Ok(());
         }
+        read.check_alignment(&open, at)?;
+        self.bypass_cache(&open, at, read.length())
     }
 
     /// copy_file_range(2), sendfile(2) and splice(2). Those that cannot be recorded are refused, and

@@ -47,8 +47,8 @@ impl World {
             SYS_write | SYS_pwrite64 | SYS_writev | SYS_pwritev | SYS_pwritev2 => {
                 return self.write_to_file(id, number);
             }
-            SYS_read | SYS_readv | SYS_preadv | SYS_preadv2 => {
-                self.check_direct_read(id, number)?
+            SYS_read | SYS_pread64 | SYS_readv | SYS_preadv | SYS_preadv2 => {
+                self.prepare_direct_read(id, number)?
             }
             SYS_fsync | SYS_fdatasync | SYS_sync | SYS_syncfs => return self.sync_call(id, number),
             SYS_msync => return self.sync_mappings(id),
@@ -82,6 +82,13 @@ impl World {
                 let open = self.writable_file(id, first)?;
                 if let Some(file) = open.as_ref().and_then(|open| open.on_disk.as_ref()) {
                     self.disks.get(file.node)?.allocate(file, (third, fourth), second as i32)?;
+                }
+            }
+            SYS_fadvise64 if fourth as i32 == POSIX_FADV_DONTNEED && third.cast_signed() >= 0 => {
+                let open = self.open_file(id, first)?;
+                if let Some(file) = open.as_ref().and_then(|open| open.on_disk.as_ref()) {
+                    let pages = disk::advised_pages(second, third, file.file.metadata()?.len());
+                    self.disks.get(file.node)?.evict(file.inode.number, pages)?;
                 }
             }
             SYS_mmap => self.note_mapping(id)?,

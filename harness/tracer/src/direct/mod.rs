@@ -39,7 +39,8 @@ const CALLS: [i64; 8] = [
     libc::SYS_recvfrom,
 ];
 const WRITES: [i64; 3] = [libc::SYS_write, libc::SYS_writev, libc::SYS_pwrite64];
-/// The calls that a stub makes at any descriptor; fcntl(2) only from F_GETFD to F_GETFL.
+/// The calls that a stub makes at any descriptor; fcntl(2) only from F_GETFD to F_GETFL, and
+/// fadvise(2) except for POSIX_FADV_DONTNEED.
 const PLAIN_CALLS: [i64; 3] = [libc::SYS_fcntl, libc::SYS_readahead, libc::SYS_fadvise64];
 /// The calls that a stub makes with a timeout of zero.
 pub(crate) const EPOLL_WAITS: [i64; 2] = [libc::SYS_epoll_wait, libc::SYS_epoll_pwait];
@@ -128,6 +129,7 @@ std::arch::global_asm!(
     get_fl = const libc::F_GETFL,
     readahead = const libc::SYS_readahead,
     fadvise = const libc::SYS_fadvise64,
+    dont_need = const libc::POSIX_FADV_DONTNEED,
     polls_left = const clock::SHARED + offset_of!(Shared, polls_left),
     sendto = const libc::SYS_sendto,
     epoll_wait = const libc::SYS_epoll_wait,

@@ -21,7 +21,7 @@ breakwater_tracer_stub:
     cmp rax, {readahead}
     je 14f
     cmp rax, {fadvise}
-    je 14f
+    je 19f
     cmp rax, 64
     jae 2f
     movabs r11, {calls}
@@ -72,6 +72,10 @@ breakwater_tracer_stub:
     jb 2f
     cmp esi, {get_fl}
     ja 2f
+    jmp 14f
+    # An eviction may show what a failed fsync has dropped.
+19: cmp r10d, {dont_need}
+    je 2f
 14: movabs rcx, {page}
     cmp qword ptr [rcx + {left}], 0
     je 2f

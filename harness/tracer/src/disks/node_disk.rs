@@ -182,6 +182,18 @@ impl Disk {
         self.mapped.get_mut(&file).map_or(Ok(()), |mapped| mapped.record_changed_pages(range, None))
     }
 
+    /// Evicts the pages that begin in `range` from the cache. The data that failed syncs have dropped
+    /// there is then gone.
+    pub(crate) fn evict(&mut self, file: u64, range: Range<u64>) -> io::Result<()> {
+        for page in self.tree.dropped_pages(file, range) {
+            let bytes = page..page + disk::PAGE;
+            self.record_mapped(file, bytes.clone())?;
+            self.tree.evict(file, page)?;
+            self.record_write_done(file, bytes)?;
+        }
+        Ok(())
+    }
+
     /// Records that a file is about to get another size.
     pub(crate) fn truncate(
         &mut self,
