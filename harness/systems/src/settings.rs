@@ -84,6 +84,14 @@ impl Settings {
         Ok(Settings(settings))
     }
 
+    /// The defaults, except for the `chosen` names and values.
+    pub(crate) fn with_values(
+        declared: &[Setting],
+        chosen: Vec<(&'static str, &'static str)>,
+    ) -> Settings {
+        Settings(declared.iter().map(|it| (it.name, it.values[0])).chain(chosen).collect())
+    }
+
     /// The list `text`, such as `sync=off,password=x`, without the settings that are constant among `declared`.
     pub fn without_constant(text: &str, declared: &[Setting]) -> String {
         let is_constant = |part: &str| {

@@ -12,6 +12,7 @@
 mod agreement_rule;
 mod bug_reports;
 pub(crate) mod compose;
+mod conditions;
 pub(crate) mod containers;
 mod field_check;
 mod hosts;

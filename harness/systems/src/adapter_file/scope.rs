@@ -183,16 +183,21 @@ impl<'a> Scope<'a> {
         self
     }
 
-    /// Adds the settings. A value that is declared as a number or a boolean has that type.
     pub(crate) fn with_settings(self, settings: &Settings) -> Scope<'a> {
-        let declared = &self.adapter.declared_settings;
-        let typed = settings.iter().map(|(name, chosen)| {
-            let mut values = declared.get(name).into_iter().flat_map(|it| &it.get_ref().values);
-            let is_typed = values.any(|value| value.text == chosen && !value.is_string);
-            let value = serde_json::from_str(chosen).ok().filter(|_| is_typed);
-            (name, value.unwrap_or_else(|| json!(chosen)))
-        });
-        self.with("settings", by_name(typed))
+        let typed = by_name(settings.iter().map(|(name, chosen)| (name, self.typed(name, chosen))));
+        self.with("settings", typed)
+    }
+
+    /// A value of the setting `name`. A value that is declared as a number or a boolean has that type.
+    pub(super) fn typed(&self, name: &str, chosen: &str) -> serde_json::Value {
+        let declared = self.adapter.declared_settings.get(name);
+        let mut values = declared.into_iter().flat_map(|it| &it.get_ref().values);
+        let is_typed = values.any(|value| value.text == chosen && !value.is_string);
+        serde_json::from_str(chosen).ok().filter(|_| is_typed).unwrap_or_else(|| json!(chosen))
+    }
+
+    pub(super) fn declared_settings(&self) -> &'static [crate::Setting] {
+        self.adapter.settings()
     }
 
     /// Adds the settings and the options of a run.

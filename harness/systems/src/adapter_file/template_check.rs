@@ -9,7 +9,7 @@ use super::mistake::Mistake;
 use super::scope::{Scope, by_name, peer};
 use super::sections::{Argument, Scalar};
 use super::services::ServiceSection;
-use super::{Adapter, Syntax, placeholders};
+use super::{Adapter, Syntax, conditions, placeholders};
 use crate::{FsyncMode, NodeContext, ReadMode, Settings, StorageMode, SystemOptions};
 
 /// Variables whose values only a run has. A template that names one is not rendered here.
@@ -113,7 +113,7 @@ pub(super) fn check(adapter: &Adapter) -> Result<Named, Mistake> {
     }
     let named = checker.named.clone();
     for (index, refused) in adapter.refusals.iter().enumerate() {
-        checker.expression(&refusal, &format!("refuse[{index}].if"), Some(&refused.condition))?;
+        checker.condition(&refusal, &format!("refuse[{index}].if"), Some(&refused.condition))?;
         checker.text(&refusal, &format!("refuse[{index}].reason"), &refused.reason)?;
     }
     // A file that knows the right form may mean the braces for its program.
@@ -187,7 +187,7 @@ impl Checker {
         self.environment(start, &format!("{field}.env"), &section.env)?;
         for (index, file) in section.files.iter().enumerate() {
             let field = format!("{field}.files[{index}]");
-            self.expression(start, &format!("{field}.if"), file.condition.as_deref())?;
+            self.condition(start, &format!("{field}.if"), file.condition.as_deref())?;
             self.word(start, &format!("{field}.path"), &file.path)?;
             self.text(start, &format!("{field}.text"), &file.text)?;
         }
@@ -261,7 +261,7 @@ impl Checker {
                 inner = inner.with(&each.name, ());
             }
             let condition = group.condition.as_deref();
-            can_render &= self.expression(&inner, &format!("{field}.if"), condition)?;
+            can_render &= self.condition(&inner, &format!("{field}.if"), condition)?;
             can_render &= self.arguments(&inner, &format!("{field}.args"), &group.args)?;
         }
         Ok(can_render)
@@ -299,11 +299,29 @@ impl Checker {
         if scope.get("address").is_some() && placeholders::has_bare_address(text) {
             self.bare_address.get_or_insert_with(|| field.to_owned());
         }
-        self.names(scope, field, scope.named_in_text(text))
+        self.template(scope, field, text)
+    }
+
+    fn template(&mut self, scope: &Scope<'_>, field: &str, text: &str) -> Checked {
+        let can_render = self.names(scope, field, scope.named_in_text(text))?;
+        if matches!(self.syntax, Syntax::Templates) {
+            conditions::check_template(scope, text)
+                .map_err(|reason| Mistake::new(field, reason))?;
+        }
+        Ok(can_render)
+    }
+
+    fn condition(&mut self, scope: &Scope<'_>, field: &str, text: Option<&str>) -> Checked {
+        let can_render = self.expression(scope, field, text)?;
+        if let Some(text) = text {
+            conditions::check_condition(scope, text)
+                .map_err(|reason| Mistake::new(field, reason))?;
+        }
+        Ok(can_render)
     }
 
     fn text(&mut self, scope: &Scope<'_>, field: &str, text: &str) -> Checked {
-        if self.names(scope, field, scope.named_in_text(text))? {
+        if self.template(scope, field, text)? {
             scope.text(field, text)?;
         }
         Ok(true)

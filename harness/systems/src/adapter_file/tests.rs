@@ -197,6 +197,46 @@ fn a_mistake_is_named_with_its_line_and_field() {
 }
 
 #[test]
+fn a_condition_that_can_never_change_is_refused() {
+    let file = |word: &str| {
+        let settings = "[settings.size]\nvalues = [0, 64]\n[settings.safe-mode]\n\
+                        values = ['on', 'off']\n[settings.password]\nvalues = ['x']\n";
+        FILE.replace(r#""{{ joins }}""#, word) + settings
+    };
+    let forms = |condition: &str| {
+        [
+            format!(r#"{{ if = "{condition}", args = ["a"] }}"#),
+            format!(r#""{{%- if joins %}}a{{% elif {condition} -%}}b{{% endif %}}""#),
+            format!(r#""{{{{ ['a' if {condition} else 'b', 'c'] }}}}""#),
+        ]
+        .map(|word| file(&word))
+    };
+    for (condition, reason) in [
+        ("settings.size == '64'", "is always false, because size is one of 0, 64"),
+        ("settings.safe_mode", r#"is always true, because safe-mode is one of "on", "off""#),
+        ("joins and not (first or settings['safe-mode'] == 'of')", "== 'of'` is always false"),
+        ("settings.safe_mode == 'on' or 'off'", "is always true"),
+    ] {
+        for file in forms(condition) {
+            refused(&file, &["line 12", reason]);
+        }
+    }
+    for condition in [
+        "settings.size",
+        "settings.size > 8 and settings.safe_mode not in ['off', ') or (']",
+        "(settings.size + 1) * (2) == 2",
+        "settings.size == number",
+        "settings.password",
+    ] {
+        for file in forms(condition) {
+            assert_eq!(Trial::read(file).err(), None, "{condition}");
+        }
+    }
+    let ignored = r#""{# {% if settings.safe_mode %} #}{{ 'if settings.safe_mode' }}""#;
+    assert_eq!(Trial::read(file(ignored)).err(), None);
+}
+
+#[test]
 fn mistakes_in_format_1_are_refused() {
     refused("workloads = 3", &["line 1"]);
     let changed = |old: &str, new: &str, part: &str| refused(&RELEASED.replace(old, new), &[part]);
