@@ -51,6 +51,10 @@ pub enum Change {
     /// The process runs on after its disk has failed. It may still give up: RocksDB, for example, keeps the error
     /// of a flush and returns it for the next write.
     OutlivedDiskFault,
+    /// The first fault of the run began. Recorded for one node, and only if a service has a restart policy.
+    FirstFault,
+    /// A fault that waited for an event has struck, at some time before. Recorded like `FirstFault`.
+    TriggeredFault,
     /// The first fault began that may damage the files of any node. Damage travels, for example in a snapshot.
     DamagePossible,
     /// The node wrote this part of its log while the cluster served and no fault had begun.

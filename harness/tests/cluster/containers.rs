@@ -282,6 +282,9 @@ fn a_service_must_stay_up() {
     // The second and third start fail slowly, the last of them after the recovery limit.
     with("echo >>/starts; case $(wc -l </starts) in 2|3) sleep 15; exit 1; esac; exec sleep 1000");
     project.run(0, &long, &["n1 of db (2 times)"]);
+    with("mkdir /lock && { sleep 3; exit 1; }; exec sleep 1000");
+    project.run(1, "", &["ended by itself with status 1"]);
+    project.run(0, "--step '1s for 500ms: pause all'", &[]);
     with("echo works; sleep 1");
     project.run(0, "", &[]);
     assert!(project.text("nodes/n1/log").lines().count() >= 4);

@@ -63,13 +63,17 @@ fn a_run_needs_its_final_check() {
 fn no_command_is_left_out_silently() {
     let project = with_server();
     project.write_script("t/serial_driver_get", GET);
-    project.write_script("t/checks/finally_nested", "exit 1");
+    for misplaced in ["t/checks/finally_nested", "t/final_check"] {
+        project.write_script(misplaced, "exit 1");
+        project.run(254, "", &["would never run"]);
+        std::fs::remove_file(project.dir.path().join(misplaced)).expect("the folder is ours");
+    }
     project.write_script("t/helper_check", "echo through the link; exit 1");
     let template = "/opt/antithesis/test/v1/t";
     let link = project.dir.path().join("t/finally_link");
     std::os::unix::fs::symlink(format!("{template}/helper_check"), &link)
         .expect("the folder is ours");
-    project.run(1, "", &["through the link", "\"finally_nested\" is left out"]);
+    project.run(1, "", &["through the link"]);
 
     std::fs::remove_file(link).expect("the folder is ours");
     let script =

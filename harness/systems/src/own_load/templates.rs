@@ -254,24 +254,29 @@ fn commands(
         let place = files.follow(folder.join(&file));
         let metadata = place.as_ref().and_then(|place| place.metadata().ok());
         let name = format!("{template}/{file}");
+        let is_executable =
+            metadata.as_ref().is_some_and(|it| it.permissions().mode() & 0o111 != 0);
         match Kind::of(&file) {
             _ if metadata.as_ref().is_some_and(std::fs::Metadata::is_dir) => {
-                let nested = files
-                    .names(&folder.join(&file))
-                    .into_iter()
-                    .filter(|inner| Kind::of(inner).is_some());
-                remarks.extend(nested.map(|inner| {
-                    format!(
-                        "the test file {inner:?} is left out: it lies in the subfolder {name:?}"
-                    )
-                }));
+                let nested = files.names(&folder.join(&file));
+                if let Some(inner) = nested.iter().find(|inner| Kind::of(inner).is_some()) {
+                    return Err(format!(
+                        "the test command {inner:?} would never run: it lies in the subfolder {name:?}\n\
+                         hint: move it up, or begin the name of the subfolder with {HELPER}"
+                    ));
+                }
+            }
+            None if is_executable => {
+                let prefixes = Kind::ALL.map(|kind| format!("{}_", kind.prefix())).join(", ");
+                return Err(format!(
+                    "the test file {name:?} would never run: its name has no known prefix\n\
+                     hint: begin its name with one of {prefixes}, or with {HELPER} if it is no command"
+                ));
             }
             None => drop(remarks.insert(format!(
-                "the test file {name:?} is left out: its name has no known prefix"
+                "the test file {name:?} is left out: it is not executable, and has no known prefix"
             ))),
-            Some(_)
-                if metadata.is_none_or(|metadata| metadata.permissions().mode() & 0o111 == 0) =>
-            {
+            Some(_) if !is_executable => {
                 return Err(format!("the test command {name:?} is not executable"));
             }
             Some(_) if let Some(flaw) = place.as_deref().and_then(script_flaw) => {

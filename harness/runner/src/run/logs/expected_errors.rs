@@ -62,6 +62,8 @@ impl Expected {
             | Change::ExitAllowed
             | Change::Wiped
             | Change::Joining
+            | Change::FirstFault
+            | Change::TriggeredFault
             | Change::Stopping => {}
         }
     }

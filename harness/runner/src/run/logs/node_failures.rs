@@ -4,6 +4,7 @@
 //! 2. A node that has exited and stays down has failed, unless the harness or the adapter file allows that exit.
 //! 3. A crash in the log is a failure, whether or not its process ended; `excuses` has the exceptions.
 //! 4. A node may refuse a damaged file in any way. An invalid access to memory is no refusal.
+//! 5. A restart policy excuses an exit with an error only during the first start, or once a fault has begun.
 //!
 //! A journal without [`Change::Stopping`] was cut off. Whatever a later event could have excused is no failure.
 
@@ -27,7 +28,8 @@ use crate::node_journal::{self, Change, DeclaredExit, Exit, NodeEvent};
 /// Maximum number of different crashes of processes that are listed for one node.
 const CRASHES_MAX: usize = 16;
 
-/// The failures of `node`, whose output is in the file `log`. The `faults` matter only if the journal was cut off.
+/// The failures of `node`, whose output is in the file `log`. The `faults` matter only if the journal was cut off,
+/// or is of an earlier release.
 pub(in crate::run) fn judge(
     node: NodeId,
     journal: &[NodeEvent],
@@ -36,7 +38,9 @@ pub(in crate::run) fn judge(
     rules: &LogRules,
 ) -> Vec<Failure> {
     let expected = Expected::default();
-    let mut judge = Judge { node, log, rules, expected, ends: Vec::new(), children: Vec::new() };
+    let quiet_until = first_disturbance(journal, faults);
+    let mut judge =
+        Judge { node, log, rules, expected, quiet_until, ends: Vec::new(), children: Vec::new() };
     let mut process = Process::default();
     let mut is_complete = false;
     for event in node_journal::of_node(journal, node) {
@@ -67,6 +71,17 @@ pub(in crate::run) fn judge(
     judge.finish(&process)
 }
 
+/// The time at which the first fault began, or at which the harness first ended any node.
+fn first_disturbance(journal: &[NodeEvent], faults: &[FaultRecord]) -> u64 {
+    let recorded = journal.iter().filter_map(|event| match event.change {
+        Change::FirstFault | Change::ExitAllowed | Change::Stopping => event.time,
+        Change::TriggeredFault => Some(0),
+        _ => None,
+    });
+    let faults = faults.iter().filter_map(|fault| fault.install_began().or(fault.began_time));
+    recorded.chain(faults).min().unwrap_or(u64::MAX)
+}
+
 /// What the journal has told about one process of a node.
 #[derive(Default)]
 struct Process<'a> {
@@ -79,6 +94,8 @@ struct Judge<'a> {
     log: &'a Path,
     rules: &'a LogRules,
     expected: Expected,
+    /// See [`first_disturbance`].
+    quiet_until: u64,
     /// The failures that are the end of a process.
     ends: Vec<Failure>,
     /// The crashed children that are not judged yet, because a parent may give the reason for an abort later.
@@ -95,9 +112,14 @@ impl Judge<'_> {
     fn replace(&mut self, process: &Process<'_>, log_end: u64) {
         let Some((exit, time)) = process.exit else { return };
         let is_announced = || self.output(log_end).announces_abort(&self.expected);
-        if self.is_crash_signal(exit)
-            && !exit.is_declared(DeclaredExit::Shutdown)
-            && !(exit.status == ABORTED && is_announced())
+        let has_no_cause = exit.status != 0
+            && exit.is_declared(DeclaredExit::ByPolicy)
+            && !exit.is_declared(DeclaredExit::Expected)
+            && time.is_some_and(|time| time < self.quiet_until);
+        if has_no_cause
+            || self.is_crash_signal(exit)
+                && !exit.is_declared(DeclaredExit::Shutdown)
+                && !(exit.status == ABORTED && is_announced())
         {
             self.add(self.output(log_end).exit(self.node, exit), time);
         } else if self.expected.has_met_disk_fault()

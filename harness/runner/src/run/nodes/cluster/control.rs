@@ -2,7 +2,6 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use nemesis::NodeControl;
@@ -216,7 +215,7 @@ impl NodeControl for ClusterControl {
     }
 
     fn note_strike(&self) {
-        self.cluster.had_triggered_fault.store(true, Ordering::Relaxed);
+        self.cluster.note_strike();
     }
 
     fn groups(&self) -> u32 {

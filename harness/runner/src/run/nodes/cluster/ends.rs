@@ -9,6 +9,7 @@ use systems::Adapter;
 use workloads::checker::{Check, Verdict};
 
 use super::Cluster;
+use crate::node_journal::Change;
 
 impl Cluster {
     fn finished(&self) -> BTreeSet<NodeId> {
@@ -33,8 +34,24 @@ impl Cluster {
     }
 
     pub(super) fn note_fault(&self) {
-        self.finished_before_faults.get_or_init(|| self.finished());
+        self.finished_before_faults.get_or_init(|| {
+            self.note_for_restart_policies(Change::FirstFault);
+            self.finished()
+        });
         self.note_fault_in_lives();
+    }
+
+    pub(super) fn note_strike(&self) {
+        if !self.had_triggered_fault.swap(true, Ordering::Relaxed) {
+            self.note_for_restart_policies(Change::TriggeredFault);
+        }
+    }
+
+    /// Records a fault, which may explain the later exits of services with a restart policy.
+    fn note_for_restart_policies(&self, fault: Change) {
+        if let Some(&node) = self.nodes.first().filter(|_| self.has_restart_policies()) {
+            self.note(node, fault);
+        }
     }
 
     /// An unknown check if the verdict depends on something that the adapter file does not say. Must be
