@@ -54,6 +54,9 @@ fn a_violation_of_simulate_is_an_ordinary_finding() {
     assert!(
         expect(folder, 0, &format!("accept {plan} --issue bug-18")).contains("already accepts")
     );
+    std::fs::copy(folder.join("small.toml"), folder.join("other.toml")).unwrap();
+    edit(&folder.join("other.toml"), "early-ack", "local-reads");
+    assert!(!expect(folder, 0, "accept other.toml --issue bug-19").contains("already accepts"));
     assert!(expect(folder, 1, "confirm bug-17").contains("still there"));
     edit(&folder.join("small.toml"), "bug = \"early-ack\"\n", "");
     expect(folder, 0, "confirm small.toml --runs 2");

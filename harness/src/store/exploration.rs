@@ -50,10 +50,11 @@ fn outcomes(
 ) -> Vec<RunOutcome> {
     let signature = signature(&found.violation.kind());
     let count = *times.entry(signature.clone()).and_modify(|times| *times += 1).or_insert(1);
+    let bug = found.plan.bug;
     let new = |purpose, has_failed: bool| RunOutcome {
         id: RunId::random(),
         purpose,
-        evidence: evidence(has_failed.then(|| signature.clone())),
+        evidence: evidence(has_failed.then(|| signature.clone()), bug),
         ..RunOutcome::default()
     };
     let mut outcome = new(RunPurpose::StoreSimulation, true);

@@ -16,6 +16,7 @@ use campaign::outcome::STORE_SIMULATION;
 use campaign::search::confirm::Confirmed;
 use commands::accept::{self, AcceptArgs};
 use commands::confirm::{self, ConfirmArgs, line};
+use planted_bugs::Bug;
 use platform::output;
 use replica_test::{Attempt, Found, Plan, in_parallel};
 use report::exit_code::{Exit, Tally};
@@ -105,7 +106,8 @@ impl KeptPlan {
         let (failure, path) = (signature(&finding.violation), args.file.path().display());
         let accepted =
             if args.file.path().exists() { args.file.read()? } else { Default::default() };
-        let earlier = accepted.entry_for(&failure, &evidence(Some(failure.clone())));
+        let evidence = evidence(Some(failure.clone()), plan.bug);
+        let earlier = accepted.entry_for(&failure, &evidence);
         if let Some(earlier) = earlier.filter(|_| self.link.is_none()) {
             let link = output::one_line(&earlier.issue);
             output::result(&format!("{path} already accepts this finding: {link}\n"));
@@ -115,6 +117,7 @@ impl KeptPlan {
         (entry.issue, entry.title, entry.system) =
             (issue, failure.to_string(), DEFAULT_SYSTEM.into());
         (entry.failures, entry.plan) = (vec![failure], Some(plan.to_toml()));
+        entry.settings = evidence.conditions.had.settings;
         let entry = args.file.add(entry, self.link.as_deref())?;
         output::result(&format!("{}file        {path}; commit it\n", accept::lines(&entry, None)));
         Ok(Tally::single_success())
@@ -194,10 +197,11 @@ pub(super) fn signature(kind: &str) -> Signature {
     Signature::of_check(&format!("{STORE_SIMULATION}{kind}"))
 }
 
-/// The evidence of a simulated cluster.
-pub(super) fn evidence(failure: Option<Signature>) -> Evidence {
+/// The evidence of a simulated cluster. Its planted `bug` is a setting, because each bug makes another program.
+pub(super) fn evidence(failure: Option<Signature>, bug: Option<Bug>) -> Evidence {
     let mut evidence = Evidence { failures: Vec::from_iter(failure), ..Evidence::default() };
     evidence.conditions.system = DEFAULT_SYSTEM.to_owned();
+    evidence.conditions.had.settings.extend(bug.map(|bug| format!("--bug={}", bug.name())));
     evidence
 }
 
@@ -207,7 +211,7 @@ fn answer(oracle: &Oracle, attempt: &Attempt) -> OracleAnswer {
         Attempt::Undecided => return OracleAnswer::NotReached("a run was undecided".to_owned()),
         Attempt::Violation(found) => found,
     };
-    match oracle.classify_run(&evidence(Some(signature(&found.violation.kind())))) {
+    match oracle.classify_run(&evidence(Some(signature(&found.violation.kind())), found.plan.bug)) {
         // Any violation ends a simulated cluster.
         OracleAnswer::Passed => OracleAnswer::NotReached("an accepted failure came first".into()),
         answer => answer,
