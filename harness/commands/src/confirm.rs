@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::bail;
 use campaign::acceptance::AcceptedFile;
+use campaign::evaluation::Waivers;
 use campaign::executor::child_runs::ChildRuns;
 use campaign::executor::file_tree::remove_folder;
 use campaign::explain::confirmation::{ASSUMED_ONE_IN, Confirmation};
@@ -57,6 +58,8 @@ pub struct ConfirmArgs {
     pub out: PathBuf,
     #[command(flatten)]
     pub accepted: AcceptedFile,
+    #[command(flatten)]
+    pub waivers: Waivers,
 }
 
 /// Must be called while the process has one thread.
@@ -149,6 +152,7 @@ pub fn run(args: &ConfirmArgs) -> anyhow::Result<Tally> {
         jobs,
         deadline,
         runs: args.runs,
+        waived: args.waivers.names().collect(),
     };
     let confirmed = confirm(&runs, &question)?;
     if confirmed.failed_runs.is_empty() {
@@ -216,7 +220,11 @@ fn report_line(run: &Path) -> String {
 pub fn summary(title: &str, Confirmed { account, failed_runs }: &Confirmed) -> String {
     let mut text = if title.is_empty() { String::new() } else { line("finding", title) };
     text += &line("result", &result(account));
-    if !account.is_seen && !account.is_exact && account.passed_count() > 0 {
+    if !account.is_seen
+        && account.doubt.is_none()
+        && !account.is_exact
+        && account.passed_count() > 0
+    {
         let basis = match account.usable_rate() {
             Some(rate) => format!("assuming the measured failure rate of {rate} runs"),
             None => {
@@ -259,6 +267,8 @@ fn result(account: &Confirmation) -> String {
         return "still there".to_owned();
     } else if account.has_other_failure {
         "a run failed in a different way"
+    } else if let Some(doubt) = &account.doubt {
+        doubt
     } else if account.has_enough() {
         return not_seen;
     } else if account.needs_more_injection_points() && account.passed_count() > 0 {

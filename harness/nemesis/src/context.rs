@@ -50,6 +50,9 @@ pub trait NodeControl: Send + Sync {
         None
     }
 
+    /// Notes that a node had to be killed, because it had not ended `patience` after SIGTERM.
+    fn note_hung_stop(&self, _node: NodeId, _patience: Duration) {}
+
     /// Reads a running node's wall clock. None if the node does not report it.
     fn wall_clock(&self, _node: NodeId) -> Option<ClockReading> {
         None

@@ -36,6 +36,10 @@ pub enum Change {
     Resumed,
     /// The harness has ended the current process, or a fault allows the process to end.
     ExitAllowed,
+    /// A fault has asked the node to stop, and has killed it because it still ran after this time.
+    HungAtStop {
+        seconds: u64,
+    },
     /// The node's data was deleted.
     Wiped,
     /// The next start is that of a new member of the old cluster.

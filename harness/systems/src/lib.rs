@@ -65,7 +65,7 @@ use workloads::workload::Interface;
 
 pub use self::adapter_file::{
     Adapter, AdapterError, AgreementRule, ExternalNodes, FaultCommand, HuntRanges, LogRules,
-    LoggedFact, OwnFault, RECORDED_TRANSLATION, VariableHashes, explain_compose_file,
+    LoggedFact, OwnFault, ProgramFiles, RECORDED_TRANSLATION, VariableHashes, explain_compose_file,
     from_bounded_toml, name_in, pattern_for, read_text, run_options_in, settings_in, strings_in,
 };
 pub use self::background_clients::{BackgroundClients, Findings};

@@ -34,6 +34,10 @@ def serve(ip: str, port: str, data: str, switch: str) -> None:
             switch = "stays-down"
         if switch == "never-starts" or (switch == "panics" and is_restarted):
             sys.exit("the segment has vanished")
+        if switch == "fails-one-start" and is_first_of_all_runs():
+            sys.exit("cannot join")
+        if switch == "stops-slowly":
+            signal.signal(signal.SIGTERM, stop_slowly)
         if switch == "waits-for-a-core" and is_restarted:
             start_slowly()
         if switch == "segfaults-at-sigterm" and not is_restarted:
@@ -64,6 +68,11 @@ def panic(message: str) -> None:
     """Acts like a Rust server whose only working thread panics."""
     print(f"thread 'raft' panicked at src/log.rs:7:1:\n{message}", flush=True)
     time.sleep(3600)
+
+
+def stop_slowly(*_: object) -> None:
+    time.sleep(40)
+    os._exit(0)
 
 
 def start_slowly() -> None:

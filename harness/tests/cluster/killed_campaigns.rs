@@ -133,8 +133,8 @@ fn a_silent_crash_is_kept() {
     let is_noted = || dir.command_of("sh".as_ref(), &["-c", notes]).status().expect("sh").success();
     assert!(running.until("the crash is noted", |_| is_noted()));
     abort(running, true);
-    fs::write(dir.path().join("flawed.py"), "raise SystemExit").expect("the folder is ours");
     let continued = expect(&dir, 1, line, "SIGSEGV");
+    assert!(continued.stderr.contains("left by an interrupted command"), "{continued:?}");
     assert!(continued.stdout.contains("1 run: 0 valid, 1 invalid"), "{continued:?}");
 }
 

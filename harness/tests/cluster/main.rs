@@ -11,6 +11,7 @@
 #[path = "../common/mod.rs"]
 mod common;
 
+mod accounts;
 mod adapted;
 mod again;
 mod agreement;
@@ -105,6 +106,7 @@ fn tests() -> Vec<test_runner::Test> {
         valid_runs::tests(),
         combined::tests(),
         upgrades::tests(),
+        accounts::tests(),
         adapted::tests(),
         protocols::tests(),
         bugs::tests(),

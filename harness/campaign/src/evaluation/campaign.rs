@@ -8,9 +8,10 @@ use runner::run::records::recorded_images;
 use serde::{Deserialize, Serialize};
 
 use super::history::History;
-use super::{CampaignFacts, CiJob, Evaluation, ItemKind, Journal, Request, evaluate};
+use super::{CampaignFacts, CiJob, Evaluation, ItemKind, Journal, Note, Request, evaluate};
 use crate::acceptance::{Accepted, Entry};
 use crate::executor::node_data::RUNS_WITH_NODE_DATA;
+use crate::executor::programs::ProgramDigest;
 use crate::executor::shards::Part;
 use crate::outcome::UsualLines;
 
@@ -25,6 +26,9 @@ pub struct Campaign {
     pub journal: Journal,
     pub request: Request,
     pub accepted: Accepted,
+    /// The programs that the valid runs have tested. Version 0.4.0 did not record them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) programs: Option<ProgramDigest>,
     /// The duration of the campaign so far, over all commands that continued it.
     pub seconds: f64,
     pub history: History,
@@ -52,6 +56,8 @@ impl Campaign {
         evaluation.job = self.job.clone();
         evaluation.items.extend(self.history.absent_failures());
         evaluation.notes.push(self.history.note_on_mixed_commits());
+        let programs = self.programs.iter().map(|digest| format!("digest {digest}"));
+        evaluation.notes.push(Note::new("programs", "Tested programs", programs.collect()));
         evaluation
     }
 
@@ -61,9 +67,20 @@ impl Campaign {
         self.seconds += 2.0 * TICK;
     }
 
+    /// Continues with the programs `digest`. If the runs so far had others, nothing that they have tested counts.
+    pub(crate) fn continue_with(&mut self, digest: ProgramDigest) {
+        if self.programs.replace(digest).is_some_and(|earlier| earlier != digest) {
+            self.assume_new_build();
+            self.request.same_programs_from = self.request.current_from;
+            self.journal.controls.clear();
+            self.journal.changed_programs.clear();
+        }
+    }
+
     /// Adds another shard, which ran at the same time.
     pub fn append(&mut self, other: Campaign) {
         self.journal.append(other.journal);
+        self.programs = self.programs.filter(|own| other.programs == Some(*own));
         self.request.add(other.request);
         self.accepted.join_shard(other.accepted);
         self.seconds = self.seconds.max(other.seconds);

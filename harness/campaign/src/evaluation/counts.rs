@@ -148,6 +148,9 @@ pub struct CaseCounts {
     failed_starts: u64,
     /// The classes of all faults in the valid and the failed runs.
     pub(super) faults: BTreeSet<FaultClass>,
+    /// The kinds of fault whose effect was confirmed in those runs.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    confirmed_faults: BTreeSet<String>,
     /// Why the first undecided run, or else the latest inconclusive run, was not valid.
     pub(crate) reason: String,
     /// The command that repeats the run from which `reason` is taken.
@@ -175,6 +178,11 @@ impl CaseCounts {
             } else {
                 BTreeSet::new()
             },
+            confirmed_faults: if is_conclusive {
+                run.observations.confirmed_faults.clone()
+            } else {
+                BTreeSet::new()
+            },
             reason: status.reason().to_owned(),
             command: run.portable_command.clone(),
         }
@@ -193,6 +201,7 @@ impl CaseCounts {
         self.bad_usage += other.bad_usage;
         self.failed_starts += other.failed_starts;
         self.faults.extend(other.faults);
+        self.confirmed_faults.extend(other.confirmed_faults);
     }
 
     /// The exit code that the case asks for. Failures are not considered, because findings report them.
@@ -228,7 +237,9 @@ pub(super) fn sum<'a>(
     for totals in &journal.imported_totals {
         let is_current = totals.ended_after >= request.current_from;
         counts.add_totals(totals.counts.clone(), is_current);
-        if is_current { &mut current } else { &mut earlier }.add(&totals.observations);
+        if totals.ended_after >= request.same_programs_from {
+            if is_current { &mut current } else { &mut earlier }.add(&totals.observations);
+        }
     }
     let mut harmless_refusals = &current.refused_calls | &earlier.refused_calls;
     for (run, occurrences) in runs {
@@ -254,9 +265,18 @@ pub(super) fn sum<'a>(
             {
                 counts.add_to_cases(run, occurrences, is_current);
             }
+            // Such a run cannot make its workload pass, but it may hide a failure like any other run.
+            RunPurpose::Preflight
+                if matches!(status, RunStatus::Undecided(_))
+                    && !run.evidence.was_disk_too_full() =>
+            {
+                counts.add_to_cases(run, occurrences, is_current);
+            }
             _ => counts.experiments += u64::from(run.purpose.is_follow_up()),
         }
-        if is_current { &mut current } else { &mut earlier }.add(&run.observations);
+        if run.ended_after >= request.same_programs_from {
+            if is_current { &mut current } else { &mut earlier }.add(&run.observations);
+        }
         if status == RunStatus::Valid {
             harmless_refusals.extend(run.observations.refused_calls.iter().cloned());
         }
@@ -342,6 +362,11 @@ impl RunCounts {
                 .or_insert(InconclusiveRuns { count: 0, example })
                 .count += count;
         }
+    }
+
+    /// Whether a fault of this kind has taken effect in a run with a verdict, on the current build of the system.
+    pub(super) fn has_tested_fault(&self, kind: &str) -> bool {
+        self.cases.values().any(|case| case.confirmed_faults.contains(kind))
     }
 
     /// Whether any case has a valid run on the current build of the system.

@@ -1,5 +1,6 @@
 //! The list of everything that has happened in a campaign.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -23,6 +24,9 @@ pub struct Journal {
     pub(crate) imported_totals: Vec<ImportedTotals>,
     /// Whether the latest command left runs out because the disk was nearly full.
     pub(crate) ran_out_of_disk: bool,
+    /// The names of the executables that were replaced while runs used them.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) changed_programs: BTreeSet<String>,
 }
 
 /// The sums that an earlier release stored in place of the outcomes of single runs.
@@ -43,6 +47,7 @@ impl Journal {
         self.entry_reports.extend(other.entry_reports);
         self.imported_totals.extend(other.imported_totals);
         self.ran_out_of_disk |= other.ran_out_of_disk;
+        self.changed_programs.extend(other.changed_programs);
     }
 
     /// The runs sorted by their end. This order is the same however the runs were split into shards.

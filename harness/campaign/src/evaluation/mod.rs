@@ -109,8 +109,9 @@ pub fn evaluate(
     //    `scheduling::controls` chooses them, and gives none to a cluster that the harness cannot kill.
     items.extend(controls::items_for_failed(&controls, untested, has_findings));
 
-    // 4. Each case needs a valid run and no undecided run, unless waived. A case that the system of
-    //    `--adapter` cannot run is listed as skipped.
+    // 4. Each case needs a valid run and no undecided run, unless waived. Only a built-in suite may skip
+    //    the cases that the system of `--adapter` cannot run.
+    items.extend(request.unsupported_cases(untested));
     items.extend(counts.inconclusive_cases(has_findings, untested));
     if facts.is_finished && !facts.cases_not_run.is_empty() {
         let title = format!("{} did not run", item::list_cases(&facts.cases_not_run));
@@ -126,7 +127,13 @@ pub fn evaluate(
         items.extend(untested.unchecked_limits(&observations));
     }
 
-    // 6. A merged campaign must have each of its shards once.
+    // 6. All runs must have tested the same programs, and a merged campaign must have each of its shards once.
+    if !journal.changed_programs.is_empty() {
+        let names = words::join_with_and(&Vec::from_iter(&journal.changed_programs));
+        let hint = "hint: repeat the command, and do not build while it runs".to_owned();
+        let title = format!("{names} changed during the runs, so they tested no single version");
+        items.push(Item { detail: Some(hint), ..Item::inconclusive(title) });
+    }
     let shard_problems = facts.shard_problems.iter().cloned();
     items.extend(shard_problems.map(|problem| Item::new(ItemKind::Shard, Exit::Unknown, problem)));
 
@@ -145,11 +152,10 @@ pub fn evaluate(
         items.push(Item::new(ItemKind::Unfinished, Exit::Unknown, title));
     }
 
-    // 8. Each fault that `hunt --faults` names must have taken effect, unless waived. The other rules
-    //    come first, because a failure may be the reason why a fault found no target.
+    // 8. Each fault and workload that the options of `hunt` name, and each in-process cluster of a suite, must
+    //    have been tested, unless waived. The other rules come first, because they may give the reason.
     if items.is_empty() && counts.has_valid_run() {
-        let faults = facts.ineffective_faults.iter();
-        items.extend(faults.filter_map(|(kind, reason)| untested.ineffective_fault(kind, reason)));
+        items.extend(request.parts_without_runs(&counts, facts, untested));
     }
 
     // 9. At least one run must be valid.

@@ -12,8 +12,8 @@ use runner::usage::BadUsage;
 use serde::{Deserialize, Serialize};
 use systems::Adapter;
 
-use super::controls;
 use super::item::{Item, ItemKind};
+use super::{RunCounts, controls};
 use crate::executor::controls::Control;
 use crate::executor::machine::{Machine, MissingCapability};
 use crate::outcome::Observations;
@@ -33,6 +33,16 @@ pub struct Request {
     /// The time of the campaign, in seconds, at which `hunt --continue` last resumed it. Earlier runs
     /// may have tested an older build: their failures count, but their passes do not.
     pub(crate) current_from: f64,
+    /// The time before which the runs certainly tested other programs, so that their observations do not count.
+    pub(crate) same_programs_from: f64,
+    /// The kinds of fault that `hunt --faults` names.
+    pub(crate) faults: BTreeSet<String>,
+    /// The workloads that `hunt --workload` names.
+    pub(crate) workloads: BTreeSet<String>,
+    /// The cases of the user's own suite that the system of `--adapter` cannot run, each with the reason.
+    pub(crate) unsupported_cases: BTreeMap<String, String>,
+    /// The number of clusters that a suite must search in process.
+    pub(crate) clusters: u64,
 }
 
 /// The facts about a campaign that no single run shows. The default is a campaign that is still running.
@@ -43,7 +53,9 @@ pub struct CampaignFacts {
     /// For a merged campaign, one sentence for each missing, repeated or mismatched shard.
     pub(crate) shard_problems: Vec<String>,
     /// Each kind of fault in `hunt --faults` that was tried and never took effect, with the reason.
-    pub(crate) ineffective_faults: Vec<(String, String)>,
+    pub(crate) ineffective_faults: BTreeMap<String, String>,
+    /// The number of clusters that a suite has searched in process.
+    pub(crate) clusters: u64,
     /// The items from comparing a suite's metrics with their baseline; see `suites::regressions`.
     pub comparisons: Vec<Item>,
     /// The cases of a suite that its budget has left out.
@@ -59,6 +71,58 @@ impl Request {
         self.fails_unreached |= other.fails_unreached;
         self.has_exit_code_3 |= other.has_exit_code_3;
         self.current_from = self.current_from.min(other.current_from);
+        self.faults.extend(other.faults);
+        self.workloads.extend(other.workloads);
+        self.unsupported_cases.extend(other.unsupported_cases);
+        self.clusters += other.clusters;
+    }
+
+    /// An item for each case that the system cannot run, unless `untested` waives it.
+    pub(super) fn unsupported_cases(&self, untested: &Untested) -> Vec<Item> {
+        let item = |(case, reason): (&String, &String)| {
+            let title = format!("{case} cannot run on this system: {}", reason.lines().next()?);
+            untested.unless_waived(&format!("case:{case}"), title, "remove the case from the suite")
+        };
+        self.unsupported_cases.iter().filter_map(item).collect()
+    }
+
+    /// An item for each named fault, named workload and in-process search that the runs have not tested.
+    pub(super) fn parts_without_runs(
+        &self,
+        counts: &RunCounts,
+        facts: &CampaignFacts,
+        untested: &Untested,
+    ) -> Vec<Item> {
+        let more = "raise --budget";
+        let mut items = Vec::new();
+        for kind in BTreeSet::from_iter(self.faults.iter().chain(facts.ineffective_faults.keys())) {
+            items.extend(match facts.ineffective_faults.get(kind) {
+                _ if counts.has_tested_fault(kind) => None,
+                Some(reason) => {
+                    let title = format!("{kind} never took effect: {reason}");
+                    untested.unless_waived(kind, title, "remove that cause, or allow more runs")
+                }
+                None => untested.unless_waived(
+                    kind,
+                    format!("{kind} took effect in no valid run"),
+                    more,
+                ),
+            });
+        }
+        for name in self.workloads.iter().filter(|name| !counts.cases.contains_key(*name)) {
+            let title = format!("{name} did not run");
+            items.extend(untested.unless_waived(&format!("case:{name}"), title, more));
+        }
+        if facts.clusters < self.clusters {
+            let [done, all] = [facts.clusters, self.clusters].map(report::words::count);
+            let title = format!("the in-process search simulated only {done} of {all} clusters");
+            items.extend(untested.unless_waived(
+                "budget",
+                title,
+                "raise --budget, or lower `explore`",
+            ));
+        }
+        items
     }
 
     /// With `--fail-unreached`, an item for each assertion that no run reached.
@@ -184,15 +248,6 @@ impl Untested {
             self.unless_waived("limits", format!("no run could check the limit `{limit}`"), remedy)
         };
         unchecked.filter_map(item).collect()
-    }
-
-    /// The item for a kind of fault that the user asked for, and that never took effect.
-    pub(super) fn ineffective_fault(&self, kind: &str, reason: &str) -> Option<Item> {
-        self.unless_waived(
-            kind,
-            format!("{kind} never took effect: {reason}"),
-            "remove that cause, or allow more runs",
-        )
     }
 
     /// Whether the user has waived `name`. The waiver `control` covers `control:register` too.

@@ -10,10 +10,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use runner::failure::{Evidence, InconclusiveCheck, InconclusiveKind};
 use runner::run::phases::control::Observed;
 
-use super::{Campaign, CampaignFacts, Evaluation};
+use super::{Campaign, CampaignFacts, Evaluation, Request};
 use crate::acceptance::{Accepted, Entry};
 use crate::executor::controls::Control;
 use crate::executor::machine::MissingCapability;
+use crate::executor::programs::ProgramDigest;
 use crate::outcome::{RunId, RunOutcome, RunPurpose};
 use crate::scheduling::read_failures;
 
@@ -218,4 +219,64 @@ fn a_workload_of_a_search_is_untested_if_the_budget_cut_its_only_run_short() {
         |workload| generated(workload, inconclusive(InconclusiveKind::NothingTested, "expiry"));
     let code = |workload| code(&campaign([generated("lock", run(&[])), cut(workload)]));
     assert_eq!(["lock", "lease"].map(code), [0, 2]);
+}
+
+#[test]
+fn other_programs_inherit_neither_valid_runs_nor_checked_limits() {
+    let with_limit = |is_checked, ended_after| {
+        let mut run = RunOutcome { ended_after, ..run(&[]) };
+        run.observations.checked_limits.insert("failover under 5s".to_owned(), is_checked);
+        run
+    };
+    let codes = |digest| {
+        let mut campaign = campaign([with_limit(true, 0.0)]);
+        campaign.continue_with(ProgramDigest(1));
+        campaign.continue_with(ProgramDigest(digest));
+        let without_runs = code(&campaign);
+        campaign.journal.runs.push(with_limit(false, 1.0).into());
+        [without_runs, code(&campaign)]
+    };
+    assert_eq!([1, 2].map(codes), [[0, 0], [2, 2]]);
+}
+
+#[test]
+fn each_requested_part_is_unknown_until_it_is_tested_or_waived() {
+    let with_kill = |mut run: RunOutcome| {
+        run.observations.confirmed_faults.insert("kill".to_owned());
+        run
+    };
+    let in_vain = with_kill(inconclusive(InconclusiveKind::NothingTested, "exercised"));
+    let requests: [(fn(&mut Request), &str); 4] = [
+        (|it| _ = it.faults.insert("kill".to_owned()), "kill"),
+        (|it| _ = it.workloads.insert("set".to_owned()), "case:set"),
+        (|it| _ = it.unsupported_cases.insert("kv".to_owned(), "no".to_owned()), "case:kv"),
+        (|it| it.clusters = 5, "budget"),
+    ];
+    for (request, waiver) in requests {
+        let mut campaign = campaign([run(&[]), in_vain.clone()]);
+        request(&mut campaign.request);
+        assert_eq!(code(&campaign), 2, "{waiver}");
+        campaign.request.untested.waived.insert(waiver.to_owned());
+        assert_eq!(code(&campaign), 0, "{waiver}");
+    }
+    let mut tested = campaign([with_kill(run(&[])), outcome("set", &[], &[])]);
+    [0, 1, 3].into_iter().for_each(|it| requests[it].0(&mut tested.request));
+    let facts = CampaignFacts { is_finished: true, clusters: 5, ..CampaignFacts::default() };
+    assert_eq!(tested.evaluate(&facts).tally().exit_code(), 0);
+}
+
+#[test]
+fn a_run_counts_whatever_it_was_for() {
+    let undecided = inconclusive(InconclusiveKind::Undecided, "clients");
+    assert_eq!(
+        code(&campaign([RunOutcome { purpose: RunPurpose::Preflight, ..undecided }, run(&[])])),
+        2
+    );
+    let codes = [false, true].map(|is_simulated| {
+        let purpose = RunPurpose::Experiment(Default::default());
+        let failed = run(&["check = 'start', ended = 'status 1'"]);
+        let failures = read_failures(None, &failed.evidence, &purpose);
+        code(&campaign([RunOutcome { purpose, failures, is_simulated, ..failed }, run(&[])]))
+    });
+    assert_eq!(codes, [1, 2]);
 }

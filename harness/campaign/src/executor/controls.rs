@@ -4,11 +4,12 @@
 use std::path::Path;
 use std::time::Duration;
 
-use nemesis::fault::{FaultKind, Requirement};
+use nemesis::fault::{FaultKind, Requirement, parse_faults};
 use runner::run::phases::control::Observed;
 use runner::run::prepare::resolved::ResolvedRun;
 use runner::run::spec::{Breakage, SpareClients};
 use runner::run::{RunSpec, combined};
+use runner::scenario::Scenario;
 use runner::usage::BadUsage;
 use serde::{Deserialize, Serialize};
 use systems::Adapter;
@@ -55,6 +56,15 @@ pub struct Control {
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub setting: String,
     pub observed: Observed,
+}
+
+/// The kinds of fault that a run asks for. The run itself reports wrong names.
+pub(crate) fn faults_of(spec: &RunSpec) -> Vec<&'static FaultKind> {
+    let scenario = spec.scenario.as_deref().and_then(|path| Scenario::read(path).ok());
+    let drawn = parse_faults(&spec.faults).ok().filter(|_| spec.scenario.is_none());
+    let ending = runner::run::prepare::resolved::ending(spec).ok().flatten();
+    let steps = scenario.iter().flat_map(|it| &it.steps).chain(&spec.steps).chain(&ending);
+    drawn.into_iter().flatten().chain(steps.map(|step| step.fault.kind)).collect()
 }
 
 /// Whether this kind of fault needs the nodes to keep their data in their data folders.

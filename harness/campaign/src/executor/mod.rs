@@ -13,6 +13,7 @@
 //! | `running`, `progress`, `overruns` | pause runs, and stop those that hang or take too long |
 //! | `machine`, `controls` | test beforehand that the machine and the checks work |
 //! | `earlier_runs` | makes the rate probe and the negative controls of a single run |
+//! | `programs` | identifies the programs that the runs test |
 //! | `rate_probe`, `seeds` | choose the rate and the seed of a run |
 //! | `run_evidence`, `run_record`, `key_metrics` | summarise a finished run |
 //! | `folder`, `file_tree` | create and lock the folders of campaigns |
@@ -34,6 +35,7 @@ pub(crate) mod maps;
 pub(crate) mod node_data;
 mod overruns;
 pub mod pool;
+pub(crate) mod programs;
 mod progress;
 mod rate_probe;
 pub mod redaction;

@@ -53,6 +53,8 @@ pub struct Confirmation {
     pub search: OriginCounts,
     pub is_seen: bool,
     pub has_other_failure: bool,
+    /// Why the passing runs prove nothing: a run was undecided, or a negative control has failed.
+    pub doubt: Option<String>,
     pub not_counted: u32,
     /// Why the first run that counted neither as a pass nor as the defect was inconclusive.
     pub reason: Option<String>,
@@ -149,7 +151,10 @@ impl Confirmation {
     pub fn tally(&self) -> Tally {
         let mut tally = Tally::for_bisect(1);
         tally.extend(self.is_seen.then_some(Exit::Invalid));
-        tally.extend((self.has_enough() && !self.has_other_failure).then_some(Exit::Valid));
+        tally.extend(
+            (self.has_enough() && !self.has_other_failure && self.doubt.is_none())
+                .then_some(Exit::Valid),
+        );
         tally
     }
 }

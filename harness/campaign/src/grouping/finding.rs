@@ -100,7 +100,9 @@ impl Finding {
             .retain(|call| occurrences.iter().all(|it| it.primary().refused_calls.contains(call)));
         // A loop that waits for the clock may end much sooner in a real run.
         let may_be_wait = is_spin && occurrences.iter().all(|it| !it.primary().is_endless);
-        let may_be_artefact = may_be_wait || !refused_calls.is_subset(context.harmless_refusals);
+        let may_be_artefact = may_be_wait
+            || is_start_of_experiment(&occurrences)
+            || !refused_calls.is_subset(context.harmless_refusals);
         Finding {
             other_failures: other_failures(&occurrences, &profile.primary, &explanation),
             smallest: smaller.unwrap_or_else(|| example.clone()),
@@ -344,6 +346,9 @@ impl Finding {
             _ if self.signature().check == SPIN => {
                 "A busy wait may end much sooner in a real run".to_owned()
             }
+            [] if is_start_of_experiment(&self.occurrences) => {
+                "The system may not work under simulation".to_owned()
+            }
             [] => return None,
             _ => format!("The simulator does not support {}", words::join_with_and(&calls)),
         };
@@ -361,6 +366,16 @@ impl Finding {
         };
         Some(output::one_line(&format!("{cause}. {in_real_world}{conclusion}.")))
     }
+}
+
+/// Whether the cluster has failed to start only in simulated experiments. The user may never have asked for a
+/// simulation.
+fn is_start_of_experiment(occurrences: &[Occurrence]) -> bool {
+    occurrences.iter().all(|it| {
+        it.primary().signature.check == START
+            && it.run.is_simulated
+            && matches!(it.run.purpose, RunPurpose::Experiment(_))
+    })
 }
 
 /// The occurrence that tells most about the cause. Among equally good ones, the earliest is chosen.

@@ -17,6 +17,9 @@ pub struct Observations {
     pub(crate) test_commands: TestCommands,
     /// For each limit in the adapter file, whether a run had enough data to check it.
     pub(crate) checked_limits: BTreeMap<String, bool>,
+    /// The kinds of fault whose effect a probe has confirmed.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) confirmed_faults: BTreeSet<String>,
     /// System calls that the simulation refused because it does not support them.
     pub(crate) refused_calls: BTreeSet<String>,
     /// Whether the system brings its own load and checks, as a compose application does.
@@ -49,6 +52,7 @@ impl Observations {
             *self.checked_limits.entry(limit.clone()).or_default() |= is_checked;
         }
         self.refused_calls.extend(other.refused_calls.iter().cloned());
+        self.confirmed_faults.extend(other.confirmed_faults.iter().cloned());
         self.has_own_load |= other.has_own_load;
         self.waived.extend(other.waived.iter().cloned());
     }

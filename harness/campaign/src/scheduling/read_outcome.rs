@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use record::{EVENT, FaultRecord};
+use record::{EVENT, FaultOutcome, FaultRecord};
 use report::assertions::Assertions;
 use report::{disk_losses, terminal};
 use runner::failure::{
@@ -138,13 +138,9 @@ pub(crate) fn read_failures(
     evidence: &Evidence,
     purpose: &RunPurpose,
 ) -> Vec<RunFailure> {
-    // Experiments change the load, the settings and the kind of run. The user has not promised that the
-    // system starts under those, or that it keeps the limits of the original case.
-    let is_defect = |it: &&Signature| match purpose {
-        RunPurpose::Experiment(_) => !is_limit(&it.check) && it.allows_experiments(),
-        RunPurpose::RealWorldCheck(_) => !is_limit(&it.check),
-        _ => true,
-    };
+    // A limit is promised for the load and the kind of run of its case, which these runs change.
+    let has_limits = !matches!(purpose, RunPurpose::Experiment(_) | RunPurpose::RealWorldCheck(_));
+    let is_defect = |it: &&Signature| has_limits || !is_limit(&it.check);
     let recorded = run.filter(|_| !evidence.failures.is_empty()).map_or(&[][..], Run::failures);
     let failures = evidence.failures.iter().filter(is_defect).map(|signature| {
         let same = recorded.iter().find(|it| it.signature == *signature).cloned();
@@ -195,7 +191,9 @@ fn describe(story: &Story<'_>) -> RunFailure {
 }
 
 fn read_observations(run: &Run) -> Observations {
+    let confirmed = run.faults.iter().filter(|fault| fault.outcome == FaultOutcome::Installed);
     Observations {
+        confirmed_faults: confirmed.map(|fault| fault.kind.clone()).collect(),
         assertions: AssertionCounts::of_run(&Assertions::read(run.folder())),
         test_commands: TestCommands::of_run(run.folder()),
         checked_limits: checked_limits(run),

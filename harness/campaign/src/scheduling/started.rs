@@ -119,12 +119,8 @@ impl Driver<'_> {
                     evidence.inconclusive.iter_mut().filter(|it| it.check == RECOVERY);
                 of_recovery.for_each(|it| it.kind = InconclusiveKind::NothingTested);
             }
-            let is_undecided = evidence.was_disk_too_full()
-                || !ended.run.interrupted
-                    && evidence
-                        .inconclusive
-                        .iter()
-                        .any(|it| it.kind == InconclusiveKind::Undecided);
+            let is_undecided =
+                evidence.was_disk_too_full() || !ended.run.interrupted && evidence.is_undecided();
             let has_failed = !evidence.failures.is_empty();
             let doubt = match &ended.check_error {
                 _ if has_failed => None,

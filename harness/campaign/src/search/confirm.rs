@@ -2,12 +2,16 @@
 //! the finding's workloads and kinds of fault.
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use platform::output;
-use runner::failure::is_limit;
+use report::checklist::{CONTROL, waiver};
+use report::exit_code::Exit;
+use runner::failure::{InconclusiveKind, is_limit};
 use runner::run::RunSpec;
+use runner::run::phases::control::Observed;
 use runner::run::prepare::subject::Subject;
 use runner::run::spec::observation;
 use runner::scenario::{Identity, Step};
@@ -17,7 +21,9 @@ use super::places::Places;
 use super::plan::{Common, Plan};
 use super::space::Space;
 use super::strategy::Search;
+use crate::evaluation::controls::{has_passed, title};
 use crate::executor::child_runs::ChildRuns;
+use crate::executor::controls::{self, Control, faults_of};
 use crate::executor::folder::RUNS;
 use crate::executor::jobs::{EndedJob, Job, JobLimits, execute};
 use crate::executor::pool::through_scenario;
@@ -40,6 +46,8 @@ pub struct Question<'a> {
     pub deadline: Instant,
     /// The number of passing runs that suffice, if the user has given one.
     pub runs: Option<u32>,
+    /// The names of `--waive`.
+    pub waived: BTreeSet<String>,
 }
 
 pub struct Confirmed {
@@ -112,7 +120,62 @@ pub fn confirm(runs: &ChildRuns, question: &Question<'_>) -> anyhow::Result<Conf
     // The recorded run comes alone, because it is the most likely to fail.
     execute(runs, folder, next(), limits, Vec::new, done)?;
     execute(runs, folder, Vec::new(), limits, next, done)?;
-    Ok(confirmer.into_inner().result)
+    let mut result = confirmer.into_inner().result;
+    if result.account.tally().exit() == Exit::Valid {
+        run_controls(runs, question, &mut result)?;
+    }
+    Ok(result)
+}
+
+/// Shows that the runs which passed could have failed. A "fix" may have moved the data out of reach of the faults.
+fn run_controls(
+    runs: &ChildRuns,
+    question: &Question<'_>,
+    result: &mut Confirmed,
+) -> anyhow::Result<()> {
+    let Question { spec, subject, oracle, folder, .. } = question;
+    let system = &subject.adapter_file;
+    if system.external.is_some() {
+        return Ok(());
+    }
+    let spec = subject.applied_to(spec.clone());
+    let tests_disks = faults_of(&spec).into_iter().any(controls::tests_disks);
+    for control in controls::plan(system, std::slice::from_ref(&spec), tests_disks)? {
+        if question.is_waived(CONTROL)
+            || question.is_waived(&format!("{CONTROL}:{}", control.workload))
+        {
+            continue;
+        }
+        let observed = controls::with_attempts(&control, |spec| {
+            let name = format!("{CONTROL}-{}-{}", spec.workload, spec.seed.unwrap_or_default());
+            let Some(run) = controls::execute(runs, &spec, &folder.join(RUNS).join(name))? else {
+                return Ok((Observed::NotMade { reason: "stopped".to_owned() }, true));
+            };
+            let (observed, answer) = (run.control_result(), oracle.classify_run(&run.evidence()));
+            let has_failed = matches!(answer, OracleAnswer::Same | OracleAnswer::Other(_));
+            if has_failed {
+                result.account.add(RunOrigin::Scenario, &answer);
+                result.failed_runs.extend(run.folder.map(|folder| FailedRun { answer, folder }));
+            }
+            Ok((observed, has_failed || run.interrupted))
+        })?;
+        let control = Control { workload: control.workload, setting: String::new(), observed };
+        if !has_passed(&control) {
+            let remedy = control.observed.hint().map(|it| format!("{it}; or ")).unwrap_or_default();
+            result.account.doubt =
+                Some(format!("{} (hint: {remedy}--waive {CONTROL})", title(&control)));
+            break;
+        }
+    }
+    Ok(())
+}
+
+impl Question<'_> {
+    /// Whether the command, the finding or the adapter file waives `name`.
+    fn is_waived(&self, name: &str) -> bool {
+        self.waived.contains(name)
+            || self.subject.applied_to(self.spec.clone()).waivers().any(|it| it == name)
+    }
 }
 
 impl Confirmer<'_> {
@@ -161,6 +224,18 @@ impl Confirmer<'_> {
             }
             answer => answer,
         };
+        // A cluster that is slow to start says nothing about the finding, but has failed.
+        let answer = match (answer, oracle.accepted.unaccepted_failures(evidence).first()) {
+            (OracleAnswer::NotReached(_), Some(other)) => OracleAnswer::Other(other.to_string()),
+            (answer, _) => answer,
+        };
+        let undecided = evidence.inconclusive.iter().find(|it| {
+            it.kind == InconclusiveKind::Undecided && !self.question.is_waived(waiver(&it.check))
+        });
+        if let Some(it) = undecided.filter(|_| !run.interrupted) {
+            let doubt = format!("a run could not be decided ({}: {})", it.check, it.reason);
+            self.result.account.doubt.get_or_insert(doubt);
+        }
         if let Some((started, recorded)) = started.zip(run.recorded.as_ref())
             && let Ok(read) = recorded.recorded()
         {

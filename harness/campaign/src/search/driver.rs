@@ -15,6 +15,7 @@ use crate::executor::child_runs::ChildRuns;
 use crate::executor::folder::{CampaignFolders, INDEX};
 use crate::executor::jobs::JobLimits;
 use crate::executor::machine::Machine;
+use crate::executor::programs::Programs;
 use crate::scheduling::{Driver, RunSource, ScenarioTarget};
 
 /// The environment in which a search runs.
@@ -22,6 +23,7 @@ pub(super) struct Setting<'a> {
     pub(super) runs: &'a ChildRuns,
     pub(super) subject: &'a Subject,
     pub(super) machine: &'a Machine,
+    pub(super) programs: &'a Programs,
     /// Whether the machine can execute any run at all.
     pub(super) can_run: bool,
     /// The positions of the accepted findings that apply.
@@ -46,6 +48,7 @@ pub(super) fn search(
     driver.save(&mut hunt)?;
     hunt.state.campaign = driver.finish();
     if !hunt.budget.search.is_zero() {
+        hunt.state.campaign.journal.changed_programs.extend(setting.programs.changed_executables());
         // The search may have given up the simulation, and with it some faults.
         preflight::fit_to(
             setting.machine,

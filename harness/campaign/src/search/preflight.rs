@@ -11,10 +11,11 @@ use nix::sys::signal::Signal;
 use platform::output;
 use record::program;
 use report::exit_code::Exit;
-use runner::failure::{CRASH, Evidence, FaultEffects, RECOVERY, SPIN};
+use runner::failure::{CRASH, Evidence, FaultEffects, RECOVERY, SPIN, START, Signature};
 use runner::run::load_source;
 use runner::run::nodes::cluster::{REPORT_INTERVAL, WAITING};
 use runner::run::prepare::fit::refusal_reason;
+use runner::run::records::own_files;
 use runner::run::simulation::repetition;
 use runner::run::spec::SpareClients;
 use runner::run::spec::random_seed;
@@ -41,6 +42,11 @@ const RATE: f64 = 40.0;
 const SIMULATED_TIMEOUT: Duration = Duration::from_secs(40);
 /// The simulated run also gets this many times the real start time, because all its processes share one core.
 const SIMULATED_SLOWDOWN: u32 = 10;
+/// Maximum number of seeds for a system whose nodes exit. A defect rarely shows with all of them, and a system that
+/// cannot run in this world always does.
+const SEEDS_MAX: usize = 10;
+/// No further seed is tried after this time.
+const SEEDS_TIMEOUT: Duration = Duration::from_secs(30);
 /// Number of lines of stderr that explain a run without results.
 const STDERR_LINES: usize = 12;
 
@@ -112,7 +118,7 @@ pub(super) fn run(
     measured: &mut Measured,
 ) -> anyhow::Result<Vec<RunOutcome>> {
     let world = plan.world.unwrap_or(World::Real);
-    let Some(first) = attempt(runs, folder, plan, measured, world, None)? else {
+    let Some(first) = try_seeds(runs, folder, plan, measured, world, None)? else {
         return Ok(Vec::new());
     };
     if !first.works {
@@ -130,7 +136,7 @@ pub(super) fn run(
         return Ok(first.found);
     }
     let timeout = SIMULATED_TIMEOUT + measured.start() * SIMULATED_SLOWDOWN;
-    let Some(simulated) = attempt(runs, folder, plan, measured, World::Sealed, Some(timeout))?
+    let Some(simulated) = try_seeds(runs, folder, plan, measured, World::Sealed, Some(timeout))?
     else {
         return Ok(first.found);
     };
@@ -176,7 +182,7 @@ struct Attempt {
     command: String,
     /// The folder of the run's process.
     slot: PathBuf,
-    /// The outcome of the run, if the run has failed.
+    /// The outcomes of this run and of earlier seeds that have failed or are undecided.
     found: Vec<RunOutcome>,
 }
 
@@ -204,6 +210,14 @@ impl Attempt {
         }
     }
 
+    /// Whether a node has crashed or exited at its start, and nothing else has failed but the recovery.
+    fn has_only_exits(&self) -> bool {
+        let failures = || self.found.iter().flat_map(|run| &run.evidence.failures);
+        let is_exit =
+            |it: &Signature| it.check == CRASH || it.check == START && !it.is_slow_start();
+        failures().any(is_exit) && failures().all(|it| is_exit(it) || it.check == RECOVERY)
+    }
+
     /// Whether this simulated run shows that the system needs something that the simulation lacks. A violated history
     /// or assertion never shows that: it is the system's own defect. A node that fails only in the simulation does, if
     /// it spins or the simulation refused it something.
@@ -217,6 +231,44 @@ impl Attempt {
         let spins = failed().any(|check| check == SPIN);
         !self.works || is_new && (self.has_met_limits || spins)
     }
+}
+
+/// Repeats a run whose nodes exit with further seeds. If one of them works, the exits were the system's own, and
+/// the result has them too. Otherwise the result is the first run.
+fn try_seeds(
+    runs: &ChildRuns,
+    root: &Path,
+    plan: &Plan,
+    measured: &mut Measured,
+    world: World,
+    timeout: Option<Duration>,
+) -> anyhow::Result<Option<Attempt>> {
+    let began = Instant::now();
+    let mut failed: Vec<Attempt> = Vec::new();
+    while failed.len() < SEEDS_MAX && (failed.is_empty() || began.elapsed() < SEEDS_TIMEOUT) {
+        let Some(mut attempt) = attempt(runs, root, plan, measured, world, timeout)? else {
+            // The notes stay, so the command that continues reports the exits.
+            return Ok(None);
+        };
+        let may_be_world = !attempt.works || timeout.is_some() && attempt.has_met_limits;
+        let is_repeated = may_be_world && attempt.has_only_exits();
+        if attempt.works && !is_repeated {
+            attempt.found.splice(..0, failed.into_iter().flat_map(|it| it.found));
+            return Ok(Some(attempt));
+        }
+        failed.push(attempt);
+        if !is_repeated {
+            break;
+        }
+    }
+    let mut failed = failed.into_iter();
+    let first = failed.next();
+    for Attempt { slot, .. } in failed {
+        remove_note(&slot)?;
+        // A folder that cannot be deleted does no harm, and the user can delete it.
+        let _ = own_files::delete_recorded_files(&slot);
+    }
+    Ok(first)
 }
 
 /// Executes the run, and keeps its files unless it is valid. `None` if the user stopped it before it showed a
@@ -271,11 +323,15 @@ fn attempt(
     let mut attempt = Attempt::new(command, out, &run);
     // Services without assertions can still crash.
     attempt.works |= attempt.is_made && !load_source::of(&plan.space.adapter_file).is_steady();
-    if !attempt.evidence.failures.is_empty() || attempt.evidence.was_disk_too_full() {
+    // A cluster that did not start has no history, but a failure.
+    let mut evidence = run.evidence();
+    evidence.inconclusive.clone_from(&attempt.evidence.inconclusive);
+    let is_undecided = attempt.works && !run.interrupted && evidence.is_undecided();
+    if !evidence.failures.is_empty() || evidence.was_disk_too_full() || is_undecided {
         let finished = FinishedRun {
             spec: &spec,
             child: &run,
-            evidence: &attempt.evidence,
+            evidence: &evidence,
             error: "",
             was_cut_short: false,
         };

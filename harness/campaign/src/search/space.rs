@@ -151,6 +151,14 @@ impl Space {
         Ok(())
     }
 
+    /// The kinds of fault and the workloads that `scope` names, without those that accepted findings leave out.
+    pub(super) fn named_in(&self, scope: &Scope) -> (BTreeSet<String>, BTreeSet<String>) {
+        let is_named = |kind: &&str| scope.faults.iter().flatten().any(|name| name.trim() == *kind);
+        let faults = self.faults.iter().map(|kind| kind.name).filter(is_named).map(str::to_owned);
+        let workloads = self.workloads.iter().filter(|_| scope.workload.is_some());
+        (faults.collect(), workloads.map(ToString::to_string).collect())
+    }
+
     pub(super) fn nodes_max(&self) -> u16 {
         let nodes = self.options.get("nodes").into_iter().flatten();
         let most = nodes.filter_map(|nodes| nodes.parse().ok()).max();

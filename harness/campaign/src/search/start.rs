@@ -32,6 +32,7 @@ use crate::executor::child_runs::ChildRuns;
 use crate::executor::folder::{CampaignFolders, FolderLock};
 use crate::executor::machine::Machine;
 use crate::executor::pool::cores;
+use crate::executor::programs::Programs;
 use crate::executor::shards::{ShardRecord, ShardRun};
 use crate::outcome::Observations;
 use crate::scheduling::{ControlGroup, DECIDING_MIN, Driver, EXPLAINING_MIN, GRACE};
@@ -59,6 +60,8 @@ pub fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
         None => begin(spec, &earlier)?,
     };
     let mut existing = spec.continued.as_deref().map(std::path::absolute).transpose()?;
+    let Scope { programs, upgrade_to, .. } = &state.scope;
+    let programs = Programs::of(&subject, programs.as_deref(), upgrade_to.as_deref());
     let shard = spec.shard.shard.map(|shard| {
         let mut plan =
             format!("{} {} {:?} {:?}", state.system, state.settings, state.bug, spec.world);
@@ -70,7 +73,9 @@ pub fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
                 .chain(&state.scope.faults)
                 .map(|names| format!(" {}", names.join(","))),
         );
-        ShardRecord::new(GROUP, shard, plan, Some(&subject.adapter_file))
+        let mut record = ShardRecord::new(GROUP, shard, plan, Some(&subject.adapter_file));
+        record.programs = Some(programs.digest());
+        record
     });
     let home = shard
         .as_ref()
@@ -116,10 +121,17 @@ pub fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
     if !spec.budget.is_zero() {
         state.campaign.request.untested = untested;
         state.campaign.history.commits = Vec::from_iter(current_commit());
+        (state.campaign.request.faults, state.campaign.request.workloads) =
+            plan.space.named_in(&state.scope);
     }
-    // The user may have rebuilt the system since the last command. A shard only finishes its own work.
+    // A search of version 0.4.0 that is only explained has not tested these programs.
+    if state.campaign.programs.is_some() || !spec.budget.is_zero() {
+        state.campaign.continue_with(programs.digest());
+    }
+    // The user may have changed files that the digest lacks. A shard only finishes its own work.
     if can_run && shard.is_none() && !spec.budget.is_zero() {
         state.campaign.assume_new_build();
+        state.campaign.journal.changed_programs.clear();
     }
     state.campaign.accepted = accepted.clone();
     let mut expected = Observations::default();
@@ -188,6 +200,7 @@ pub fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
         runs: &runs,
         subject: &subject,
         machine: &machine,
+        programs: &programs,
         can_run,
         entries: &applying,
         origin,

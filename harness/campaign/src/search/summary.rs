@@ -32,7 +32,7 @@ pub(super) fn publish(state: &State, folder: &Path) -> anyhow::Result<(Evaluatio
     tests.add_test_suite(evaluation.search_tests(&state.system, state.campaign.seconds));
     tests.add_test_suites(state.merged.iter().map(|_| evaluation.shard_tests()));
     own_files::write(&folder.join(JUNIT), report::junit::serialize(tests)?.as_bytes())?;
-    if evaluation.counts.runs > 0 && evaluation.failing_findings().next().is_none() {
+    if evaluation.counts.runs > 0 {
         let untried = untried::describe_untested_parts(state, &evaluation, &state.gaps());
         evaluation.notes.push(Note::new("not tried", "Not tried", untried));
     }

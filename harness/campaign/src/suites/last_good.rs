@@ -1,10 +1,12 @@
 //! `--last-good`: interleaved A/B runs of each fault-free case, against the last good version of the system.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use record::output;
 use report::exit_code::Exit;
 use runner::run::RunSpec;
+use runner::run::prepare::subject::Subject;
 use runner::usage::BadUsage;
 use serde::{Deserialize, Serialize};
 
@@ -12,6 +14,7 @@ use super::definition::Case;
 use super::record::{CaseRecord, Record, SuiteRunRecord};
 use super::regressions::{Change, Changes, RegressionArgs};
 use super::rounds;
+use super::systems::Systems;
 use crate::comparison::case_metrics::CaseMetrics;
 use crate::comparison::series::Kind;
 use crate::comparison::turns::{PAIRS_MAX, Turns};
@@ -21,6 +24,7 @@ use crate::executor::folder::RUNS;
 use crate::executor::jobs::Job;
 use crate::executor::node_data;
 use crate::executor::pool::{ChildRun, Pool, Request};
+use crate::executor::programs::Programs;
 use crate::outcome::RunPurpose;
 use crate::scheduling::{RunPlan, note_start};
 
@@ -41,6 +45,8 @@ pub(super) struct CaseAbRuns {
 pub(super) enum LastGood {
     Programs(PathBuf),
     AdapterFile(PathBuf),
+    /// Another copy of the current programs, as when nothing was committed since the last good night.
+    Unchanged,
 }
 
 impl LastGood {
@@ -61,6 +67,45 @@ impl LastGood {
             Some("toml" | "yaml" | "yml") => LastGood::AdapterFile(path),
             _ => LastGood::Programs(path),
         })
+    }
+
+    /// This version, or [`LastGood::Unchanged`] if it has the programs of each fault-free case.
+    ///
+    /// # Errors
+    /// Fails if its nodes even start from the same files, which is a mistake in the option or in an adapter file.
+    pub(super) fn beside(
+        self,
+        cases: &[Case],
+        systems: &Systems,
+        out: &Path,
+    ) -> Result<LastGood, BadUsage> {
+        let mut seen = BTreeSet::new();
+        for Case { spec, .. } in cases.iter().filter(|case| case.record.is_fault_free()) {
+            let Some(subject) = systems.system_for(spec) else { continue };
+            if !seen.insert((&spec.system, &spec.adapter, &spec.programs, &spec.bug)) {
+                continue;
+            }
+            let old = self.in_place_of(spec);
+            // The runs of the last good version report its faulty adapter file.
+            let Ok(old_subject) = Subject::resolve(&old.system, old.adapter.as_deref(), out) else {
+                return Ok(self);
+            };
+            let before = Programs::of(&old_subject, old.programs.as_deref(), None);
+            let now = Programs::of(subject, spec.programs.as_deref(), None);
+            if spec.bug.is_some() || before.digest() != now.digest() {
+                return Ok(self);
+            }
+            if before.has_nodes_of(&now) {
+                return Err(BadUsage(
+                    "--last-good starts its nodes from the same files as the suite, so it would compare a \
+                     version with itself\n\
+                     hint: in the adapter file, name the server by a path relative to that file, or \
+                     with `program('NAME')`"
+                        .to_owned(),
+                ));
+            }
+        }
+        Ok(if seen.is_empty() { self } else { LastGood::Unchanged })
     }
 
     /// Runs the fault-free cases on both versions alternately, one run at a time below the folder `night`, and stores
@@ -88,6 +133,14 @@ impl LastGood {
             .iter()
             .filter(can_be_decided)
             .max_by(|a, b| a.worsening_factor().total_cmp(&b.worsening_factor()));
+        if matches!(self, LastGood::Unchanged) {
+            output::note(
+                "the last good version has the same programs, so there is nothing to compare",
+            );
+            let slowed = cases.iter().filter(|_| slowest.is_some());
+            record.slowed_by_machine.extend(slowed.map(|case| case.record.id.clone()));
+            return Ok(());
+        }
         let takes_turns = |case: &&Case| {
             case.record.is_fault_free() || slowest.is_some_and(|it| it.case == case.record.id)
         };
@@ -168,6 +221,7 @@ impl LastGood {
         match self {
             LastGood::Programs(path) => spec.programs(path),
             LastGood::AdapterFile(path) => spec.adapter(path),
+            LastGood::Unchanged => tonight.clone(),
         }
     }
 }

@@ -26,12 +26,13 @@ use super::source::RunningSuite;
 use super::systems::Systems;
 use super::{names, order, select, split, terminal};
 use crate::acceptance::{Accepted, AcceptedFile, EntryReport};
-use crate::evaluation::{Untested, Waivers, current_commit};
+use crate::evaluation::{Campaign, Untested, Waivers, current_commit};
 use crate::executor::child_runs::ChildRuns;
 use crate::executor::folder::{CampaignFolder, CampaignFolders, FolderLock, timestamp_now};
 use crate::executor::jobs::JobLimits;
 use crate::executor::machine::Machine;
 use crate::executor::pool::cores;
+use crate::executor::programs::ProgramDigest;
 use crate::executor::shards::{ShardArgs, ShardRecord, ShardRun};
 use crate::scheduling::{Driver, EXPLAINING_MIN, ScenarioTarget};
 
@@ -65,7 +66,7 @@ pub struct SuiteSpec {
     /// List the runs without starting them
     #[arg(long)]
     pub list: bool,
-    /// Run all cases on the system that this file describes, and skip those that it does not support
+    /// Run all cases on the system that this file describes; a built-in suite skips those that it does not support
     #[arg(long, value_name = "FILE")]
     pub adapter: Option<PathBuf>,
     /// Plant a bug in the built-in store in every run; see `list bugs`
@@ -99,6 +100,8 @@ pub struct Selection {
     /// The record of a new shard, with `--shard`.
     shard: Option<ShardRecord>,
     last_good: Option<LastGood>,
+    /// The cases of the whole suite, of which a shard runs only some.
+    all_cases: Vec<Case>,
 }
 
 /// A suite run that has ended.
@@ -140,15 +143,16 @@ impl Selection {
         };
         let last_good =
             spec.last_good.as_deref().map(|path| LastGood::new(path, &suite.cases)).transpose()?;
+        let all_cases = suite.cases.clone();
         let Some(shard) = spec.shard.shard else {
-            return Ok(Selection { suite, skipped, shard: None, last_good });
+            return Ok(Selection { suite, skipped, shard: None, last_good, all_cases });
         };
         let system = subject.as_ref().map(|subject| subject.adapter_file.as_ref());
         let record =
             ShardRecord::new(&suite.name, shard, split::plan_fingerprint(&suite.cases), system);
         suite.cases = split::cases_of(shard, &suite.cases)?;
         suite.explore = suite.explore.div_ceil(shard.count() as u64);
-        Ok(Selection { suite, skipped, shard: Some(record), last_good })
+        Ok(Selection { suite, skipped, shard: Some(record), last_good, all_cases })
     }
 
     pub fn listing(&self) -> String {
@@ -157,8 +161,15 @@ impl Selection {
 
     /// Executes the runs, and writes their pages. Must be called while the process has one thread.
     pub fn run(self, spec: &SuiteSpec) -> anyhow::Result<Ended> {
-        let Selection { mut suite, mut skipped, shard, last_good } = self;
+        let Selection { mut suite, mut skipped, mut shard, last_good, all_cases } = self;
         let systems = Systems::read(&suite.cases, &spec.out)?;
+        let programs = Systems::read(&all_cases, &spec.out)?.programs(&all_cases);
+        let digest = programs.digest();
+        shard.iter_mut().for_each(|shard| shard.programs = Some(digest));
+        let last_good =
+            last_good.map(|it| it.beside(&all_cases, &systems, &spec.out)).transpose()?;
+        let requested = skipped.iter().filter(|_| !suite.is_built_in);
+        let unsupported_cases = requested.map(|it| (it.case.clone(), it.reason.clone())).collect();
         let accepted = systems.accepted_findings(&spec.accepted)?;
         let has_simulated = suite.cases.iter().any(|case| case.spec.is_simulated());
         let machine = Machine::probe(has_simulated.then_some(&spec.out))?;
@@ -174,10 +185,13 @@ impl Selection {
             .map_or_else(|| Ok(nights.clone()), |shard| shard.executions_folder(&spec.out))?;
         let is_fresh = spec.fresh
             || shard.as_ref().is_some_and(|shard| shard.resumable_folder(&home).is_none());
-        let Open { night, mut record, earlier, _lock } = open(spec, is_fresh, &suite, &home)?;
+        let Open { night, mut record, earlier, _lock } =
+            open(spec, is_fresh, &suite, digest, &home)?;
         record.skipped = skipped;
         let campaign = &mut record.campaign;
         campaign.request.untested = untested;
+        campaign.request.unsupported_cases = unsupported_cases;
+        campaign.request.clusters = suite.explore;
         campaign.request.fails_unreached = spec.fail_unreached;
         campaign.request.has_exit_code_3 = true;
         campaign.history.commits = Vec::from_iter(record.commit.clone());
@@ -239,6 +253,7 @@ impl Selection {
             last_good.compare(&runs, &suite.cases, &mut record, history, &night.path)?;
             record.campaign.journal.ran_out_of_disk |= runs.disk.has_run_out();
         }
+        record.campaign.journal.changed_programs = programs.changed_executables();
         record.finished = (!runs.is_stopped()).then(timestamp_now);
         let evaluation = record.publish(&home, &night, &earlier, history, spec.regressions)?;
         let mut tally = evaluation.tally();
@@ -333,12 +348,13 @@ fn announce(suite: &Suite, record: &Record, jobs: usize) {
     ));
 }
 
-/// Continues the latest execution of the suite if it was interrupted, and has the same cases and the
-/// same git commit. Begins a new one otherwise.
+/// Continues the latest execution of the suite if it was interrupted, and has the same cases, `programs` and
+/// git commit. Begins a new one otherwise.
 fn open(
     spec: &SuiteSpec,
     is_fresh: bool,
     suite: &Suite,
+    programs: ProgramDigest,
     home: &CampaignFolders,
 ) -> anyhow::Result<Open> {
     let mut earlier = records(home.all());
@@ -350,7 +366,9 @@ fn open(
             // A shard may have been killed between its record and `shard.json`.
             && (newest.finished.is_none() || spec.shard.shard.is_some())
             && newest.cases == cases
-            // The runs of another commit say nothing about this one.
+            && newest.campaign.programs == Some(programs)
+            && newest.campaign.journal.changed_programs.is_empty()
+            // The commit covers the files that no command names.
             && newest.commit == current_commit()
             && spec.seed.is_none_or(|seed| seed == newest.seed)
     });
@@ -368,7 +386,7 @@ fn open(
     let unfinished = newest.map(|it| &earlier[it]).filter(|it| it.record.finished.is_none());
     if let Some(SuiteRunRecord { name, .. }) = unfinished.filter(|_| !spec.fresh) {
         output::note(&format!(
-            "warning: the unfinished suite run {} had other cases, another seed or another version, so it is \
+            "warning: the unfinished suite run {} had other cases, another seed or other programs, so it is \
              not continued, and its failures do not count here\n\
              hint: `{} report RUN` checks a run that was cut off",
             home.campaign(name).path.display(),
@@ -386,6 +404,7 @@ fn open(
         commit: current_commit(),
         seed: spec.seed.unwrap_or_else(random_seed),
         cases,
+        campaign: Campaign { programs: Some(programs), ..Campaign::default() },
         ..Record::default()
     };
     record.save(&night)?;

@@ -161,7 +161,8 @@ impl Record {
                 .items(self)
                 .chain(last_good::failed_comparison_items(self))
                 .collect(),
-            ineffective_faults: Vec::new(),
+            ineffective_faults: BTreeMap::new(),
+            clusters: self.explored,
             cases_not_run: self.not_run().iter().map(|it| it.id.clone()).collect(),
         });
         evaluation.items.sort_by_key(|item| (item.kind == ItemKind::Past, !item.is_failing()));

@@ -4,19 +4,20 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use nemesis::fault::{FaultKind, is_all, parse_faults};
+use nemesis::fault::is_all;
 use platform::{FabricChoice, PlatformChoice};
 use runner::run::RunSpec;
 use runner::run::prepare::fit::{missing_fault, omitted_faults};
 use runner::run::prepare::subject::Subject;
-use runner::scenario::Scenario;
 use runner::usage::BadUsage;
 
 use super::definition::Case;
 use super::record::Skipped;
 use crate::acceptance::{Accepted, AcceptedFile};
 use crate::evaluation::Untested;
+use crate::executor::controls::faults_of;
 use crate::executor::machine::Machine;
+use crate::executor::programs::Programs;
 use crate::explain::isolate::ExperimentSpace;
 use crate::scheduling::ControlGroup;
 
@@ -47,6 +48,22 @@ impl Systems {
         self.0.get(&(spec.system.clone(), spec.adapter.clone()))
     }
 
+    /// The programs of all these cases.
+    pub(super) fn programs(&self, cases: &[Case]) -> Programs {
+        let (mut programs, mut seen) = (Programs::default(), BTreeSet::new());
+        for Case { spec, .. } in cases {
+            let Some(subject) = self.system_for(spec) else { continue };
+            for version in
+                [spec.programs.as_deref()].into_iter().chain(spec.upgrade_to.as_deref().map(Some))
+            {
+                if seen.insert((&spec.system, &spec.adapter, version)) {
+                    programs.add(subject, version);
+                }
+            }
+        }
+        programs
+    }
+
     /// Whether a case runs on a cluster that the harness does not start.
     pub(super) fn has_external(&self) -> bool {
         self.all().any(|it| it.adapter_file.external.is_some())
@@ -69,7 +86,7 @@ impl Systems {
             if !untested.check_run(machine, spec, adapter_file) {
                 return true;
             }
-            let mut kinds = faults(spec);
+            let mut kinds = faults_of(spec);
             // `all` asks for the kinds that the chosen platform has, and uses those that are left.
             let needs_each = !is_all(&kinds);
             if !needs_each
@@ -105,7 +122,8 @@ impl Systems {
             };
             let own = || cases.iter().map(|case| &case.spec).filter(is_own);
             let mut baseline = ExperimentSpace::new(&subject.adapter_file);
-            baseline.restrict_faults(&Vec::from_iter(own().flat_map(faults).map(|kind| kind.name)));
+            baseline
+                .restrict_faults(&Vec::from_iter(own().flat_map(faults_of).map(|kind| kind.name)));
             let used = BTreeSet::from_iter(own().flat_map(|spec| baseline.settings_of(spec)));
             for (name, _) in &used {
                 let values = used.iter().filter(|it| it.0 == *name).map(|it| it.1.as_str());
@@ -139,17 +157,8 @@ impl Systems {
             let group = groups.entry(setting).or_insert(new);
             group.specs.push(subject.applied_to(spec.clone()));
             group.tests_disks |=
-                faults(spec).into_iter().any(crate::executor::controls::tests_disks);
+                faults_of(spec).into_iter().any(crate::executor::controls::tests_disks);
         }
         groups.into_values().collect()
     }
-}
-
-/// The kinds of fault that a run asks for. The run itself reports wrong names.
-fn faults(spec: &RunSpec) -> Vec<&'static FaultKind> {
-    let scenario = spec.scenario.as_deref().and_then(|path| Scenario::read(path).ok());
-    let drawn = parse_faults(&spec.faults).ok().filter(|_| spec.scenario.is_none());
-    let ending = runner::run::prepare::resolved::ending(spec).ok().flatten();
-    let steps = scenario.iter().flat_map(|it| &it.steps).chain(&spec.steps).chain(&ending);
-    drawn.into_iter().flatten().chain(steps.map(|step| step.fault.kind)).collect()
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use platform::{NodeId, Platform, ProcessState};
 use rand::{RngExt, SeedableRng};
@@ -15,14 +15,18 @@ use super::selector::Selector;
 use crate::context::{FaultContext, Installed, NodeControl, Observation, Skipped};
 use crate::fault::{ActiveFault, Fault};
 use crate::footprint::Footprint;
+use crate::network::Network;
 use crate::record::FaultRecord;
 
 /// Status of a process that ended by SIGTERM. Some programs, such as etcd, send it to themselves when
 /// they have finished.
 const ENDED_BY_SIGTERM: i32 = 128 + 15;
 
-/// The timeout for a node to exit after SIGTERM.
-const END_PATIENCE: Duration = Duration::from_secs(8);
+/// Status of a process that ended by SIGKILL.
+const ENDED_BY_SIGKILL: i32 = 128 + 9;
+
+/// The timeout for a node to exit after SIGTERM, as in Kubernetes.
+const END_PATIENCE: Duration = Duration::from_secs(30);
 /// Time for a started node to answer, before the next node's turn comes.
 const SERVE_PATIENCE: Duration = Duration::from_secs(10);
 /// Maximum number of restart rounds in one fault.
@@ -85,7 +89,10 @@ impl Fault for Cycles {
             cycles: self.clone(),
             platform: Arc::clone(context.platform),
             control: Arc::clone(context.control),
+            network: Arc::clone(context.network),
+            all_nodes: context.nodes.to_vec(),
             nodes: nodes.clone(),
+            has_hung: false,
             done: Tally::default(),
         };
         record.installed_time = Some(context.now());
@@ -129,7 +136,11 @@ struct Worker {
     cycles: Cycles,
     platform: Arc<dyn Platform>,
     control: Arc<dyn NodeControl>,
+    network: Arc<Network>,
+    all_nodes: Vec<NodeId>,
     nodes: Vec<NodeId>,
+    /// Whether a node has hung in its shutdown. Further rounds then kill, so that the run ends in time.
+    has_hung: bool,
     done: Tally,
 }
 
@@ -232,19 +243,25 @@ impl Worker {
                 return self.done.problem(format!("{node} was stopped"));
             }
         }
-        let ended = match self.cycles.end {
-            End::Kill => process.kill(node),
-            End::Terminate => {
-                process.terminate(node, self.control.stop_timeout(node).unwrap_or(END_PATIENCE))
-            }
-        };
+        let patience = self.control.stop_timeout(node).unwrap_or(END_PATIENCE);
+        let terminates = self.cycles.end == End::Terminate && !self.has_hung;
+        let (began, was_hindered) = (Instant::now(), self.may_wait_for_peer());
+        let ended = if terminates { process.terminate(node, patience) } else { process.kill(node) };
+        // Another fault may kill the node during its shutdown, but then before the timeout.
+        let is_late = terminates && began.elapsed() >= patience;
         match ended {
             Ok(ProcessState::Gone { status }) => {
                 *self.done.statuses.entry(status.unwrap_or(-1)).or_default() += 1;
                 let ended = [0, ENDED_BY_SIGTERM, self.control.shutdown_status()]
                     .map(Some)
                     .contains(&status);
-                if self.cycles.end == End::Terminate && !ended {
+                if !ended && is_late && status == Some(ENDED_BY_SIGKILL) {
+                    self.done.problem(format!("{node} did not end within {patience:?} of SIGTERM"));
+                    if !was_hindered && !self.may_wait_for_peer() {
+                        self.has_hung = true;
+                        self.control.note_hung_stop(node, patience);
+                    }
+                } else if terminates && !ended {
                     let status = status.unwrap_or(-1);
                     self.done.problem(format!("{node} ended with status {status} on SIGTERM"));
                 }
@@ -252,6 +269,14 @@ impl Worker {
             Ok(state) => self.done.problem(format!("{node} is {state:?}")),
             Err(error) => self.done.problem(format!("end {node}: {error}")),
         }
+    }
+
+    /// Whether another fault has cut links or paused a node, for which a correct shutdown may wait.
+    fn may_wait_for_peer(&self) -> bool {
+        let is_paused = |node: &NodeId| {
+            matches!(self.platform.process().state(*node), ProcessState::Stopped { .. })
+        };
+        self.network.has_cuts() || self.all_nodes.iter().any(is_paused)
     }
 
     fn start(&mut self, node: NodeId) {

@@ -13,7 +13,7 @@ pub const RESTART: FaultKind = FaultKind {
     help: "\
 How: SIGTERM to the nodes, a start as soon as they have ended, and the same again after 0.8 to 2 \
 s, until the fault heals.
-Evidence: the node exits with status 0 within 8 s, and then runs under another process id.
+Evidence: the node exits with status 0 within 30 s, and then runs under another process id.
 Finds: wrong answers to requests during a shutdown, wrong state that is written only by an \
 orderly shutdown, and nodes that do not end.
 With --keep-quorum: at most a minority. Needs --storage rocksdb.",
@@ -32,7 +32,7 @@ pub(crate) const ROLLING_RESTART: FaultKind = FaultKind {
 How: as restart, one node after the other. The next node is restarted when the previous one \
 answers a status request, or after 10 s. After the last node it begins again, until the fault \
 heals.
-Evidence: each node exits with status 0 within 8 s, and then runs under another process id.
+Evidence: each node exits with status 0 within 30 s, and then runs under another process id.
 Finds: state that a majority keeps only in memory: sessions, leases, votes; and leaders that stop \
 without handing over.
 With --keep-quorum: allowed, one node at a time. Needs --storage rocksdb.",

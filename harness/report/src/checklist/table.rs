@@ -58,11 +58,14 @@ pub enum Listed {
 /// What an unknown result says, which decides whether another run can replace the run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WhenUnknown {
-    /// The run did not test what it should.
-    NothingTested,
+    /// The cause lies outside the system, so another run can replace the run. Each such row names its cause.
+    Retry,
     /// The run may contain a failure.
     Undecided,
-    /// Undecided if the run was stopped, and else nothing was tested.
+    /// Undecided, unless the run was stopped, had nothing to examine, or has a crash or a failed recovery. Such a
+    /// failure is a finding of its own, and is why the check could not be made.
+    UndecidedUnlessDown,
+    /// Undecided if the run was stopped, and else like `UndecidedUnlessDown`.
     UndecidedIfStopped,
     /// Undecided, unless the check had nothing to examine, as for the checker of a history.
     UndecidedIfExamined,
@@ -130,7 +133,7 @@ table! {
         listed: Listed::If(|run| run.has_visible_writes),
         guarantee: "In the end, every acknowledged write is on every node.",
         title: None,
-        when_unknown: WhenUnknown::NothingTested,
+        when_unknown: WhenUnknown::UndecidedUnlessDown,
         made: Made::ByRunner,
     }
     EXERCISED = "exercised" {
@@ -138,7 +141,8 @@ table! {
         listed: Listed::If(|run| run.has_required_operations),
         guarantee: "Each kind of operation succeeds before the last fault ends.",
         title: None,
-        when_unknown: WhenUnknown::NothingTested,
+        // The load is drawn at random, and may lack an operation that can succeed.
+        when_unknown: WhenUnknown::Retry,
         made: Made::ByRunner,
     }
     FINAL_READS = "final-reads" {
@@ -163,7 +167,8 @@ table! {
         listed: Listed::If(|run| !run.has_clients),
         guarantee: "Every test command that ends by itself exits with 0.",
         title: Some("Failed test command"),
-        when_unknown: WhenUnknown::NothingTested,
+        // Faults may kill every command. One that hangs makes the run undecided.
+        when_unknown: WhenUnknown::Retry,
         made: Made::ByRunner,
     }
     CLIENTS = "clients" {
@@ -171,7 +176,8 @@ table! {
         listed: Listed::If(|run| run.has_client_programs),
         guarantee: "The client programs keep running, and print only replies.",
         title: None,
-        when_unknown: WhenUnknown::NothingTested,
+        // The program may have died of the very answer that shows a defect.
+        when_unknown: WhenUnknown::Undecided,
         made: Made::ByRunner,
     }
     COMPLETE = "complete" {
@@ -179,7 +185,8 @@ table! {
         listed: Listed::If(|_| true),
         guarantee: "The run comes to its end.",
         title: None,
-        when_unknown: WhenUnknown::NothingTested,
+        // The budget has ended the run, or a crash, which is a failure of its own.
+        when_unknown: WhenUnknown::Retry,
         made: Made::FromFiles(run_checks::complete),
     }
     ASSERTIONS = "assertions" {
@@ -195,7 +202,8 @@ table! {
         listed: Listed::If(|_| true),
         guarantee: "Each requested fault has a confirmed effect.",
         title: None,
-        when_unknown: WhenUnknown::NothingTested,
+        // A fault found no target, or its event never came.
+        when_unknown: WhenUnknown::Retry,
         made: Made::FromFiles(run_checks::faults),
     }
     EXERCISED_UNDER_FAULT = "exercised-under-fault" {
@@ -203,7 +211,8 @@ table! {
         listed: Listed::If(|run| run.has_faults),
         guarantee: "Operations run during each kind of fault, and one succeeds from then on.",
         title: None,
-        when_unknown: WhenUnknown::NothingTested,
+        // The schedule had no operation for a fault.
+        when_unknown: WhenUnknown::Retry,
         made: Made::FromFiles(run_checks::under_fault),
     }
     BASELINE = "baseline" {
@@ -211,7 +220,8 @@ table! {
         listed: Listed::If(|run| run.has_faults && run.has_clients),
         guarantee: "Operations succeed before the first fault, or are fast at the end.",
         title: None,
-        when_unknown: WhenUnknown::NothingTested,
+        // The first fault came too early.
+        when_unknown: WhenUnknown::Retry,
         made: Made::FromFiles(run_checks::baseline),
     }
     EVENTS = "events" {
@@ -219,7 +229,8 @@ table! {
         listed: Listed::If(|run| run.has_near_steps && run.is_simulated),
         guarantee: "Each step fires at its own event.",
         title: None,
-        when_unknown: WhenUnknown::NothingTested,
+        // An event never came.
+        when_unknown: WhenUnknown::Retry,
         made: Made::ByRunner,
     }
     CRASH = "crash" {
@@ -236,7 +247,7 @@ table! {
         listed: Listed::If(|run| run.is_simulated),
         guarantee: "No node burns CPU time without making progress.",
         title: Some("Endless loop{place}{on}"),
-        when_unknown: WhenUnknown::NothingTested,
+        when_unknown: WhenUnknown::UndecidedUnlessDown,
         made: Made::ByRunner,
     }
     ENDS = "ends" {
@@ -253,7 +264,7 @@ table! {
         listed: Listed::If(|run| run.has_clients && run.may_have_true_terms),
         guarantee: "A term has at most one leader.",
         title: Some("Two leaders of one term"),
-        when_unknown: WhenUnknown::NothingTested,
+        when_unknown: WhenUnknown::UndecidedUnlessDown,
         made: Made::ByRunner,
     }
     REPLICAS = "replicas" {
@@ -261,7 +272,7 @@ table! {
         listed: Listed::If(|run| run.has_comparable_replicas),
         guarantee: "Nodes reach the same log position, and have the same state there.",
         title: Some("Replicas differ"),
-        when_unknown: WhenUnknown::NothingTested,
+        when_unknown: WhenUnknown::UndecidedUnlessDown,
         made: Made::ByRunner,
     }
     CLUSTER = "cluster" {
@@ -278,7 +289,7 @@ table! {
         listed: Listed::If(|run| run.reads_under_each_leader),
         guarantee: "Each node serves the final reads as the leader.",
         title: None,
-        when_unknown: WhenUnknown::NothingTested,
+        when_unknown: WhenUnknown::UndecidedUnlessDown,
         made: Made::ByRunner,
     }
     UPGRADE = "upgrade" {
@@ -286,7 +297,8 @@ table! {
         listed: Listed::If(|run| run.has_upgrade),
         guarantee: "Restarted nodes run the other version.",
         title: None,
-        when_unknown: WhenUnknown::NothingTested,
+        // No fault has restarted a node.
+        when_unknown: WhenUnknown::Retry,
         made: Made::ByRunner,
     }
     CONTROL = "control" {
@@ -294,7 +306,8 @@ table! {
         listed: Listed::If(|run| run.needs_control),
         guarantee: "The test notices a cluster that is broken on purpose.",
         title: None,
-        when_unknown: WhenUnknown::NothingTested,
+        // A campaign judges its controls by themselves.
+        when_unknown: WhenUnknown::Retry,
         made: Made::ByRunner,
     }
     AGREEMENT = "agree" {
@@ -302,7 +315,8 @@ table! {
         listed: Listed::ForEach(|run| &run.agreement_rules),
         guarantee: "All nodes, across their restarts, log the same value for a key.",
         title: Some("Nodes disagree"),
-        when_unknown: WhenUnknown::NothingTested,
+        // The run may lack the situation in which nodes log such lines.
+        when_unknown: WhenUnknown::Retry,
         made: Made::ByRunner,
     }
     LIMIT = "limit" {
@@ -310,7 +324,8 @@ table! {
         listed: Listed::ForEach(|run| &run.limits),
         guarantee: "The system serves within its limits.",
         title: Some("Missed {check}"),
-        when_unknown: WhenUnknown::NothingTested,
+        // The run had too few samples, or the machine was busy.
+        when_unknown: WhenUnknown::Retry,
         made: Made::FromFiles(run_checks::limits),
     }
     EXPIRY = "expiry" {
@@ -318,7 +333,8 @@ table! {
         listed: Listed::Never,
         guarantee: "A paused holder acts after another client has got its lock.",
         title: None,
-        when_unknown: WhenUnknown::NothingTested,
+        // No pause has hit a holder.
+        when_unknown: WhenUnknown::Retry,
         made: Made::ByRunner,
     }
     RATE_PROBE = "rate-probe" {
@@ -326,7 +342,7 @@ table! {
         listed: Listed::Never,
         guarantee: "The run that measures the rate has no failure.",
         title: None,
-        when_unknown: WhenUnknown::NothingTested,
+        when_unknown: WhenUnknown::UndecidedUnlessDown,
         made: Made::ByRunner,
     }
     STARVED = "starved" {
@@ -352,7 +368,8 @@ table! {
         listed: Listed::Never,
         guarantee: "No tracer disturbs the nodes of a real run.",
         title: None,
-        when_unknown: WhenUnknown::NothingTested,
+        // The user has asked for the tracer.
+        when_unknown: WhenUnknown::Retry,
         made: Made::Last,
     }
 }

@@ -106,6 +106,11 @@ impl Evidence {
         self.inconclusive.iter().any(|it| it.check == report::checklist::DISK_SPACE)
     }
 
+    /// Whether the run may contain a failure that no check could decide, so that no other run can replace it.
+    pub fn is_undecided(&self) -> bool {
+        self.inconclusive.iter().any(|it| it.kind == InconclusiveKind::Undecided)
+    }
+
     pub(crate) fn set_failures(&mut self, failures: &[Failure]) {
         self.failures = failures.iter().map(|it| it.signature.clone()).collect();
         let caused = failures.iter().filter(|it| !it.caused_by.is_empty());

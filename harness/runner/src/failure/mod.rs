@@ -54,6 +54,8 @@ pub const USAGE: &str = "usage";
 /// The value of [`Signature::asked`] for a status request, which is the first request to a node
 /// that should have recovered.
 const STATUS: &str = "status";
+/// The value of [`Signature::asked`] for a node that did not stop on request.
+const STOP: &str = "stop";
 
 /// The anomalies that prove that the system lost data.
 pub const LOSSES: [&str; 3] = ["lost-element", "lost-row", LOST_WRITE];
@@ -109,6 +111,17 @@ impl Failure {
     pub fn logged(signature: Signature, node: NodeId, sentence: String, offset: u64) -> Failure {
         let kind = Kind::Logged(LoggedLine { offset, is_first_of_last_process: false });
         Failure { kind, ..Failure::new(signature, Some(node), sentence) }
+    }
+
+    /// Creates the failure of a node that still ran this many `seconds` after it was asked to stop.
+    pub(crate) fn hung_at_stop(node: NodeId, seconds: u64) -> Failure {
+        let signature = Signature { asked: Some(STOP.to_owned()), ..Signature::of_check(CRASH) };
+        let sentence = format!(
+            "{node} did not end within {seconds} s of SIGTERM, and was killed; if its shutdown takes \
+             longer, set `stop-timeout = \"{}s\"` for the node in the adapter file",
+            (seconds * 2).min(600)
+        );
+        Failure::new(signature, Some(node), sentence)
     }
 
     /// Creates the failure that the first anomaly or counterexample of `check` shows.

@@ -66,7 +66,7 @@ pub struct Signature {
     /// The name of the assertion, test command or child process that failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// For a failed recovery: the request that a node did not serve, such as `write`.
+    /// For a failed recovery: the request that a node did not serve, such as `write`. For a hang at SIGTERM: `stop`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub asked: Option<String>,
     /// How the failed process exited, such as `SIGSEGV` or `status 3`. A panic that has caused the exit
@@ -189,7 +189,16 @@ impl Signature {
             Some(message) => message.starts_with("Segmentation fault"),
             None => self.ended.as_ref().is_none_or(|ended| ended.starts_with("SIG")),
         };
-        self.check == CRASH && self.name.is_none() && self.location.is_none() && has_only_signal
+        self.check == CRASH
+            && !self.is_hang_at_stop()
+            && self.name.is_none()
+            && self.location.is_none()
+            && has_only_signal
+    }
+
+    /// Whether a node did not end after SIGTERM.
+    pub(crate) fn is_hang_at_stop(&self) -> bool {
+        self.check == CRASH && self.asked.as_deref() == Some(super::STOP)
     }
 
     /// Whether this failure is a stack overflow in an unknown function. Every endless recursion looks like that.

@@ -137,6 +137,7 @@ pub fn of(failure: &Failure, faults: &str) -> String {
         return format!("{error}{place}: {what}{faults}");
     }
     let what = match (signature.check.as_str(), signature.anomaly.as_deref()) {
+        _ if signature.is_hang_at_stop() => format!("Hang{} at SIGTERM", node("of")),
         // A watcher or a log has reported something, and no process has died.
         (CRASH, _) if failure.crash().is_none() => format!("Error{}", node("on")),
         (check, _) if let Some(title) = report::checklist::row(check).and_then(|row| row.title) => {

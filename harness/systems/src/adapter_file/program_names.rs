@@ -39,7 +39,7 @@ impl Adapter {
 }
 
 /// The text of a template without its code, except for the strings there: `program('mongod')`.
-fn without_code(template: &str) -> String {
+pub(super) fn without_code(template: &str) -> String {
     let mut depth = 0_u32;
     let mut is_quoted = false;
     let kept = template.chars().map(|letter| {
@@ -54,7 +54,7 @@ fn without_code(template: &str) -> String {
     kept.collect()
 }
 
-fn words(text: &str) -> Vec<String> {
+pub(super) fn words(text: &str) -> Vec<String> {
     let parts = text.split(|letter: char| !letter.is_alphanumeric() && !"/._+-".contains(letter));
     parts.filter(|part| !part.is_empty() && !part.starts_with('-')).map(str::to_owned).collect()
 }

@@ -46,6 +46,12 @@ impl Fingerprint {
         }
     }
 
+    /// The hash of each of these files, as a fingerprint has it. The hashes of large files are cached.
+    pub fn content_hashes(files: impl IntoIterator<Item = PathBuf>) -> BTreeMap<PathBuf, String> {
+        let cache = Cache::open();
+        files.into_iter().map(|path| (path.clone(), content_hash(&path, &cache))).collect()
+    }
+
     /// Replaces the paths of its files.
     pub fn move_files(&mut self, new_path: impl Fn(&Path) -> PathBuf) {
         let new_name = |path: String| new_path(path.as_ref()).to_string_lossy().into_owned();

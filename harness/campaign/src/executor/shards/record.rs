@@ -14,6 +14,7 @@ use crate::executor::child_runs::ChildRuns;
 use crate::executor::file_tree::is_below;
 use crate::executor::folder::CampaignFolder;
 use crate::executor::folder::CampaignFolders;
+use crate::executor::programs::ProgramDigest;
 
 pub const SHARD: &str = "shard.json";
 const FORMAT: u32 = 1;
@@ -35,6 +36,9 @@ pub struct ShardRecord {
     pub(super) id: u64,
     /// The versions of the harness and of the system.
     pub version: String,
+    /// The programs that the shard tests. Version 0.4.0 did not record them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) programs: Option<ProgramDigest>,
     /// A description of the work of all shards together. Shards belong to one campaign only if their plans are equal.
     pub(super) plan: String,
     /// The folder in which the shard was executed. The commands in its results contain this path.
@@ -57,6 +61,7 @@ impl ShardRecord {
             shard,
             id: runner::run::spec::random_seed(),
             version: versions.join(", "),
+            programs: None,
             plan,
             folder: PathBuf::new(),
             seconds: 0.0,
@@ -88,12 +93,15 @@ impl ShardRecord {
     }
 
     /// The folder of the newest execution of this shard in `home`, if that execution can be
-    /// resumed: it is unfinished, and has the same version and plan.
+    /// resumed: it is unfinished, and has the same version, programs and plan.
     pub fn resumable_folder(&self, home: &CampaignFolders) -> Option<CampaignFolder> {
         let read =
             |campaign: CampaignFolder| Some((ShardRecord::read(&campaign.path).ok()?, campaign));
         let (newest, campaign) = home.with_dated_names().find_map(read)?;
-        (!newest.is_finished && newest.version == self.version && newest.plan == self.plan)
+        (!newest.is_finished
+            && newest.version == self.version
+            && newest.programs == self.programs
+            && newest.plan == self.plan)
             .then_some(campaign)
     }
 }

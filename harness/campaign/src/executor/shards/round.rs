@@ -82,6 +82,7 @@ impl ShardSet {
         parts.sort_by_key(|part| (part.record.shard, part.record.id));
         let count = most_common(&parts, |part| part.record.shard.count).unwrap_or(0);
         let version = most_common(&parts, |part| &part.record.version).cloned().unwrap_or_default();
+        let programs = most_common(&parts, |part| part.record.programs).flatten();
         let mut problems = Vec::new();
         for shard in (1..=count).map(|index| Shard { index, count }) {
             let is_this_shard = |part: &&Part| part.record.shard == shard;
@@ -113,6 +114,10 @@ impl ShardSet {
                     "{name} is from another version: {}, not {version}",
                     part.record.version
                 ));
+            } else if part.record.programs != programs {
+                let [own, usual] = [part.record.programs, programs]
+                    .map(|it| it.map_or("unknown".to_owned(), String::from));
+                problems.push(format!("{name} tested other programs: digest {own}, not {usual}"));
             }
             if !part.record.is_finished {
                 problems

@@ -14,8 +14,8 @@ use workloads::checker::{Check, Omission, Verdict};
 use workloads::history::EventKind;
 
 use crate::failure::{
-    AGREEMENT, COMMANDS, EarlyFailure, Evidence, Failure, FaultsAndSettings, HARNESS,
-    InconclusiveCheck, InconclusiveKind, RECOVERY, RunConditions, Signature,
+    AGREEMENT, COMMANDS, CRASH, EarlyFailure, Evidence, Failure, FaultsAndSettings, HARNESS,
+    InconclusiveCheck, InconclusiveKind, RECOVERY, RunConditions, SPIN, Signature,
 };
 use crate::run::combined;
 use crate::run::recorded::Run;
@@ -33,7 +33,9 @@ pub fn of_finished(run: &Run) -> anyhow::Result<Evidence> {
 /// The evidence of `run`, which may never have been checked.
 pub fn of(run: &Run) -> Evidence {
     let (faults, failures, results) = (&run.faults, run.failures(), run.results.as_ref());
-    let mut inconclusive_checks = results.map(inconclusive_checks).unwrap_or_default();
+    let is_down = failures.iter().any(|it| [CRASH, RECOVERY, SPIN].contains(&&*it.signature.check));
+    let mut inconclusive_checks =
+        results.map(|it| inconclusive_checks(it, is_down)).unwrap_or_default();
     if results.is_none() && run.was_disk_too_full() {
         let reason = report::withdrawal::DISK_TOO_FULL.to_owned();
         inconclusive_checks.push(InconclusiveCheck::new(
@@ -129,8 +131,8 @@ fn has_hung_command(run: &Run) -> bool {
 }
 
 /// The harness errors and the undecided checks in `results`, each classified by whether a retry can
-/// replace the run.
-fn inconclusive_checks(results: &Results) -> Vec<InconclusiveCheck> {
+/// replace the run. `is_down` tells whether a node has crashed or did not recover.
+fn inconclusive_checks(results: &Results, is_down: bool) -> Vec<InconclusiveCheck> {
     let of_check = |check: &Check| {
         let row = checklist::row(&check.name);
         let when_unknown = row.map_or(WhenUnknown::UndecidedIfExamined, |row| row.when_unknown);
@@ -155,14 +157,21 @@ fn inconclusive_checks(results: &Results) -> Vec<InconclusiveCheck> {
             Verdict::Unknown if check.omission == Some(Omission::NotChecked) => {
                 InconclusiveKind::NothingTested
             }
-            Verdict::Unknown => match when_unknown {
-                WhenUnknown::Undecided => InconclusiveKind::Undecided,
-                WhenUnknown::UndecidedIfExamined if !had_nothing => InconclusiveKind::Undecided,
-                WhenUnknown::UndecidedIfStopped if results.facts.interrupted => {
+            Verdict::Unknown => {
+                let is_stopped = results.facts.interrupted;
+                let has_other_cause = match when_unknown {
+                    WhenUnknown::Retry => true,
+                    WhenUnknown::Undecided => false,
+                    WhenUnknown::UndecidedIfExamined => had_nothing,
+                    WhenUnknown::UndecidedUnlessDown => is_stopped || is_down || had_nothing,
+                    WhenUnknown::UndecidedIfStopped => !is_stopped && (is_down || had_nothing),
+                };
+                if has_other_cause {
+                    InconclusiveKind::NothingTested
+                } else {
                     InconclusiveKind::Undecided
                 }
-                _ => InconclusiveKind::NothingTested,
-            },
+            }
         };
         let reason = check.with_workload(check.reason.as_ref().unwrap_or(&check.summary));
         Some(InconclusiveCheck {

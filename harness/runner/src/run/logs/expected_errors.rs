@@ -60,6 +60,7 @@ impl Expected {
             | Change::Paused
             | Change::Resumed
             | Change::ExitAllowed
+            | Change::HungAtStop { .. }
             | Change::Wiped
             | Change::Joining
             | Change::FirstFault

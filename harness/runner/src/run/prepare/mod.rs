@@ -10,7 +10,7 @@ pub mod plans;
 pub mod refusals;
 pub mod resolved;
 mod services;
-pub(crate) mod store_program;
+pub mod store_program;
 pub mod subject;
 pub mod upgrade;
 pub mod warnings;

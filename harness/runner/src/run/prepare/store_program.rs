@@ -69,6 +69,11 @@ pub(in crate::run) fn absolute(given: &Path) -> PathBuf {
     found.unwrap_or_else(|| given.to_owned())
 }
 
+/// The file that `given` names in place of this program, if the nodes of the system are builds of the store.
+pub fn other_build(adapter_file: &Adapter, given: &Path) -> Option<PathBuf> {
+    file(given).filter(|_| is_run_by(adapter_file) && given != Path::new(BUILT_IN))
+}
+
 fn file(given: &Path) -> Option<PathBuf> {
     if given.is_file() {
         return std::path::absolute(given).ok();

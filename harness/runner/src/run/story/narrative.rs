@@ -171,6 +171,9 @@ fn of_node(event: &NodeEvent, together: &[Step<'_>]) -> String {
         Change::ChildDied { program, exit } => {
             format!("the process `{}` of {node} dies of {}.", program.escape_debug(), exit.name())
         }
+        Change::HungAtStop { seconds } => {
+            format!("{node} still runs {seconds} s after SIGTERM, and is killed.")
+        }
         Change::Stopping => format!("ask {node} to stop, because the run is over."),
         _ => {
             let nodes = together.iter().filter_map(started_node).map(|node| node.to_string());

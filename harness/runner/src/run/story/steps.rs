@@ -96,6 +96,7 @@ impl<'a> Story<'a> {
             Change::Exited(exit) => {
                 is_own_crash || is_in_time && !is_stopped && !exit.is_by_sigkill()
             }
+            Change::HungAtStop { .. } => is_in_time,
             Change::ChildDied { .. } => is_own_crash || is_in_time && !is_stopped,
             Change::Stopping => {
                 self.failure.node == Some(event.node)

@@ -61,6 +61,10 @@ impl NodeControl for ClusterControl {
         self.cluster.service_of(node).stop_timeout
     }
 
+    fn note_hung_stop(&self, node: NodeId, patience: Duration) {
+        self.cluster.note(node, Change::HungAtStop { seconds: patience.as_secs() });
+    }
+
     fn wall_clock(&self, node: NodeId) -> Option<ClockReading> {
         self.cluster.runtime.block_on(self.cluster.wall_clock(node))
     }

@@ -1,0 +1,178 @@
+//! The files that make up the programs of a system: what its commands run and name.
+//!
+//! A file too many only makes a command start anew, and a file too few lets old runs count for a new program. So
+//! the rules here are wide.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::ffi::OsStr;
+use std::path::{Path, PathBuf};
+
+use super::Adapter;
+use super::program_names::{without_code, words};
+use super::scope::Scope;
+use super::sections::Argument;
+use crate::{Settings, installed};
+
+/// Maximum number of entries that are looked at below one folder.
+const ENTRIES_MAX: usize = 20_000;
+/// The folders of the distribution's tools. Such a tool counts only where a command begins with it, because the
+/// machines of one CI system differ in them.
+const OF_DISTRIBUTION: [&str; 4] = ["/bin", "/sbin", "/usr/bin", "/usr/sbin"];
+
+/// The files of a system's programs, as paths without links.
+#[derive(Debug, Default)]
+pub struct ProgramFiles {
+    pub all: BTreeSet<PathBuf>,
+    /// Those that the commands for starting a node name.
+    pub of_nodes: BTreeSet<PathBuf>,
+}
+
+impl Adapter {
+    /// The files that runs of this system use, with `programs` as the folder of `--programs`. Folders for which
+    /// `is_output` holds are left out.
+    pub fn program_files(
+        &self,
+        programs: Option<&Path>,
+        is_output: &dyn Fn(&Path) -> bool,
+    ) -> ProgramFiles {
+        let scope = Scope::new(self).with_programs(programs).of_run(&self.sample_options());
+        let finder = Finder { adapter: self, scope, programs };
+        let (mut of_nodes, mut named) = (BTreeSet::new(), BTreeSet::new());
+        for service in self.declared_services() {
+            let node = &service.section;
+            for command in [&node.start, &node.restart, &node.join] {
+                of_nodes.extend(finder.program(command).filter(|_| node.image.is_none()));
+                of_nodes.extend(templates(command).into_iter().flat_map(|it| finder.paths(it)));
+            }
+            let copies = node.mounts.iter().flat_map(|mount| &mount.copy);
+            of_nodes.extend(copies.flat_map(|source| self.here.join(source).canonicalize()));
+            named.extend(node.env.values().flat_map(|value| finder.paths(&value.text)));
+        }
+        if !self.has_node_image() {
+            of_nodes.extend(finder.program(&self.version.command));
+            of_nodes.extend(self.version.needs.chunks(1).flat_map(|it| finder.program(it)));
+        }
+        named.extend(finder.program(&self.client.run).filter(|_| self.client.image.is_none()));
+        let of_client = self.client.env.values().map(|value| &value.text);
+        named.extend(
+            self.facts.command_words.iter().chain(of_client).flat_map(|it| finder.paths(it)),
+        );
+        named.extend(self.compose.iter().flat_map(|file| finder.paths(file)));
+        if !self.is_built_in() {
+            let called = self.program_names().into_iter().filter_map(|name| finder.on_path(&name));
+            let is_own =
+                |path: &PathBuf| !OF_DISTRIBUTION.map(Path::new).map(Some).contains(&path.parent());
+            named.extend(called.filter(is_own).flat_map(|path| path.canonicalize()));
+        }
+        named.extend(of_nodes.iter().cloned());
+        ProgramFiles { all: self.with_modules(named, is_output), of_nodes }
+    }
+
+    /// The files among `named`, and for those in the project, the files that they may load: all below a named
+    /// folder, and all with the extension of a named file that lie beside it or further down.
+    fn with_modules(
+        &self,
+        named: BTreeSet<PathBuf>,
+        is_output: &dyn Fn(&Path) -> bool,
+    ) -> BTreeSet<PathBuf> {
+        let project = self.here.canonicalize().ok();
+        let mut folders: BTreeSet<(&Path, Option<&OsStr>)> = BTreeSet::new();
+        let is_inside = |path: &&PathBuf| {
+            project.as_ref().is_some_and(|project| path.starts_with(project) && *path != project)
+        };
+        for path in named.iter().filter(is_inside) {
+            match path.parent().zip(path.extension()) {
+                _ if path.is_dir() => folders.insert((path, None)),
+                Some((folder, extension)) => folders.insert((folder, Some(extension))),
+                None => continue,
+            };
+        }
+        let below = folders.into_iter().flat_map(|(folder, extension)| {
+            let files = files_below(folder, is_output).into_iter();
+            files.filter(move |file| extension.is_none_or(|it| file.extension() == Some(it)))
+        });
+        // The files of the kernel have no size.
+        let has_content =
+            |path: &PathBuf| path.metadata().is_ok_and(|it| it.is_file() && it.len() > 0);
+        below.chain(named.iter().cloned()).filter(has_content).collect()
+    }
+}
+
+struct Finder<'a> {
+    adapter: &'a Adapter,
+    scope: Scope<'a>,
+    programs: Option<&'a Path>,
+}
+
+impl Finder<'_> {
+    /// The texts that a template gives with each value of a setting. If it needs a running node, its fixed parts.
+    fn texts(&self, template: &str) -> Vec<String> {
+        let declared = self.adapter.settings();
+        let varied =
+            declared.iter().filter(|_| template.contains("settings")).flat_map(|setting| {
+                setting.values.iter().map(|value| format!("{}={value}", setting.name))
+            });
+        let scopes = varied
+            .flat_map(|text| Settings::parse(&text, declared))
+            .map(|settings| self.scope.clone().with_settings(&settings));
+        let rendered = scopes.chain([self.scope.clone()]).flat_map(|it| it.text("", template));
+        let texts = Vec::from_iter(rendered);
+        if texts.is_empty() { vec![without_code(template).replace(" /", " ")] } else { texts }
+    }
+
+    /// The executables with which `command` may begin.
+    fn program(&self, command: &[Argument]) -> impl Iterator<Item = PathBuf> {
+        let first = templates(command).into_iter().take(1).flat_map(|it| self.texts(it));
+        first.filter_map(|name| self.on_path(&name)?.canonicalize().ok())
+    }
+
+    fn on_path(&self, name: &str) -> Option<PathBuf> {
+        let given = self.programs.and_then(|folder| installed::program_in(folder, name));
+        given.or_else(|| platform::find_program(installed::locate(name).as_os_str()).ok())
+    }
+
+    /// The files and folders that a template names, as a whole or in one of its words.
+    fn paths(&self, template: &str) -> Vec<PathBuf> {
+        let names =
+            self.texts(template).into_iter().flat_map(|it| words(&it).into_iter().chain([it]));
+        let existing = |name: String| {
+            let beside = self.adapter.here.join(&name);
+            // Format 1 has paths relative to the working directory.
+            let in_working_folder = Path::new(&name).is_file() && !self.adapter.is_built_in();
+            match beside.is_absolute() && beside.exists() {
+                true => beside.canonicalize().ok(),
+                false => Path::new(&name).canonicalize().ok().filter(|_| in_working_folder),
+            }
+        };
+        names.filter(|name| !name.is_empty()).filter_map(existing).collect()
+    }
+}
+
+/// The words of a command, under all conditions.
+fn templates(command: &[Argument]) -> Vec<&str> {
+    let words = command.iter().flat_map(|argument| match argument {
+        Argument::One(text) | Argument::Literal(text) => vec![text.as_str()],
+        Argument::Group(group) => templates(&group.args),
+    });
+    words.collect()
+}
+
+/// The files below `folder`, the nearest first, without hidden folders and caches such as `__pycache__`.
+fn files_below(folder: &Path, is_output: &dyn Fn(&Path) -> bool) -> Vec<PathBuf> {
+    let (mut files, mut open, mut left) =
+        (Vec::new(), VecDeque::from([folder.to_owned()]), ENTRIES_MAX);
+    while let Some(folder) = open.pop_front().filter(|_| left > 0) {
+        let entries = folder.read_dir().into_iter().flatten().flatten().map(|entry| entry.path());
+        for path in BTreeSet::from_iter(entries).into_iter().take(left) {
+            left -= 1;
+            let name = path.file_name().unwrap_or_default().as_encoded_bytes();
+            let is_hidden = name.starts_with(b".") || name.starts_with(b"__");
+            if !path.is_dir() {
+                files.push(path);
+            } else if !is_hidden && !path.is_symlink() && !is_output(&path) {
+                open.push_back(path);
+            }
+        }
+    }
+    files
+}
