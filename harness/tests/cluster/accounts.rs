@@ -73,9 +73,7 @@ fn a_hang_at_sigterm() {
     let dir = with_suite("stops-slowly", "{ step = '1s for 500ms: restart n1' }");
     expect(&dir, 1, SUITE, "Hang of n1 at SIGTERM");
     edit(&dir, "mine.toml", "node.own-ports", "node.stop-timeout = '60s'\nnode.own-ports");
-    let ended = dir.run(&Vec::from_iter(SUITE.split(' ')));
-    assert!(!ended.said().contains("within"), "{ended:?}");
-    ended.assert_code(0);
+    expect(&dir, 0, SUITE, "1 valid");
 }
 
 fn a_client_that_ends() {
@@ -99,7 +97,7 @@ fn confirm_notices_data_that_has_moved() {
     let run = "--adapter=mine.toml --world=sealed --nodes=1 --keys=1 --rate=30 --seed=1 --faults=none \
                --ending=power-loss --time-limit=2s";
     expect(&dir, 1, run, "Invalid");
-    edit(&dir, "mine.toml", "\"{{ data }}\", \"forgets-all\"", "\"{{ folder }}\", \"correct\"");
+    edit(&dir, "mine.toml", "forgets-all", "stores-elsewhere");
     expect(
         &dir,
         125,
@@ -107,6 +105,6 @@ fn confirm_notices_data_that_has_moved() {
         "the negative control of register was unnoticed",
     );
     expect(&dir, 0, "confirm results/latest --runs=1 --waive=control", "not seen");
-    edit(&dir, "mine.toml", "\"{{ folder }}\", \"correct\"", "\"{{ data }}\", \"calls-sync\"");
+    edit(&dir, "mine.toml", "stores-elsewhere", "calls-sync");
     expect(&dir, 0, "confirm results/latest --runs=1", "not seen");
 }

@@ -18,6 +18,9 @@ HERE = pathlib.Path(__file__).parent
 
 def serve(ip: str, port: str, data: str, switch: str) -> None:
     path = os.path.join(data, "registers")
+    if switch == "stores-elsewhere":
+        pathlib.Path(data, "lock").write_text(str(os.getpid()))
+        path = os.path.join(os.path.dirname(data), "registers")
     is_restarted = os.path.exists(path)
     with open(path, "a+") as log:
         log.seek(0)
