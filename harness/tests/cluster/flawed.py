@@ -19,8 +19,7 @@ HERE = pathlib.Path(__file__).parent
 def serve(ip: str, port: str, data: str, switch: str) -> None:
     path = os.path.join(data, "registers")
     if switch == "stores-elsewhere":
-        pathlib.Path(data, "lock").write_text(str(os.getpid()))
-        path = os.path.join(os.path.dirname(data), "registers")
+        path = "/tmp/registers"
     is_restarted = os.path.exists(path)
     with open(path, "a+") as log:
         log.seek(0)
@@ -54,6 +53,8 @@ def serve(ip: str, port: str, data: str, switch: str) -> None:
                 try:
                     request = json.loads(client.makefile().readline())
                     reply = answer(request, registers, log, switch, is_restarted)
+                    if switch == "stores-elsewhere":
+                        pathlib.Path(data, "last-request").write_text(str(request))
                     client.sendall(json.dumps(reply).encode() + b"\n")
                 except (OSError, ValueError) as error:
                     if switch == "gives-up" and "No space left" in str(error):
