@@ -246,7 +246,8 @@ fn each_requested_part_is_unknown_until_it_is_tested_or_waived() {
         run
     };
     let in_vain = with_kill(inconclusive(InconclusiveKind::NothingTested, "exercised"));
-    let requests: [(fn(&mut Request), &str); 4] = [
+    type Ask = fn(&mut Request);
+    let requests: [(Ask, &str); 4] = [
         (|it| _ = it.faults.insert("kill".to_owned()), "kill"),
         (|it| _ = it.workloads.insert("set".to_owned()), "case:set"),
         (|it| _ = it.unsupported_cases.insert("kv".to_owned(), "no".to_owned()), "case:kv"),
