@@ -25,7 +25,7 @@ const CASES: &[Case] = &[
     ("refuses-often", KILL, "", Some("serving")),
     ("refuses-a-key", KILL, "", Some("serving")),
     ("panics", KILL, "", Some("crash")),
-    ("hangs-at-sigterm", "restart n1", "", Some("")),
+    ("hangs-at-sigterm", "restart n1", "", Some("crash")),
     ("fails-an-assertion", KILL, "", Some("clients")),
     ("lone-servers", "pause n2", "", Some("cluster")),
     ("empty-fault", "command cut", EMPTY_FAULT, Some("faults")),

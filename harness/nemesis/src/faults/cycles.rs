@@ -263,7 +263,10 @@ impl Worker {
                     }
                 } else if terminates && !ended {
                     let status = status.unwrap_or(-1);
-                    self.done.problem(format!("{node} ended with status {status} on SIGTERM"));
+                    self.done.problem(format!(
+                        "{node} ended with status {status} on SIGTERM (if that is its ordinary stop, \
+                         write `shutdown = {status}` in [exits])"
+                    ));
                 }
             }
             Ok(state) => self.done.problem(format!("{node} is {state:?}")),

@@ -159,7 +159,7 @@ table! {
         listed: Listed::If(|run| run.has_clients && !run.measures_rate),
         guarantee: "A fault, an election, an overload or the adapter file explains each repeated error.",
         title: Some("Unexplained errors{on}"),
-        when_unknown: WhenUnknown::NothingTested,
+        when_unknown: WhenUnknown::UndecidedUnlessDown,
         made: Made::ByRunner,
     }
     COMMANDS = "commands" {
