@@ -174,7 +174,7 @@ mod tests {
         let limits = vec!["p99 under 1s".to_owned(); 2];
         let listed = listed_checks(&RunTraits { has_clients: true, limits, ..Default::default() });
         assert_eq!(listed, [FINAL_READS, SERVING, COMPLETE, FAULTS, "limit p99 under 1s"]);
-        let rows = [&listed[3], RECOVERY, "linearizable"].map(|name| row(name).map(|it| it.name));
+        let rows = [&listed[4], RECOVERY, "linearizable"].map(|name| row(name).map(|it| it.name));
         assert_eq!(rows, [Some(LIMIT), Some(RECOVERY), None]);
     }
 
