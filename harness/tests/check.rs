@@ -19,7 +19,11 @@ const STALE: &str = r#"{"process":0,"type":"invoke","f":"write","key":"x","value
 const FINE: &str = "[{:process 0, :type :invoke, :f :write, :value 1}
  {:process 0, :type :info, :f :write, :value 1, :error :timeout}
  {:process 0, :type :invoke, :f :read, :value nil}
- {:process 0, :type :ok, :f :read, :value 1}]";
+ {:process 0, :type :ok, :f :read, :value 1}
+ {:process 0, :type :invoke, :f :write, :value 2}
+ {:process 0, :type :ok, :f :write, :value 2}
+ {:process 0, :type :invoke, :f :read, :value nil}
+ {:process 0, :type :ok, :f :read, :value 2}]";
 
 struct Ended {
     code: i32,
@@ -144,7 +148,7 @@ fn evidence_is_confirmed_and_forged_evidence_refuted() {
         assert_eq!(verified.code, 0, "{}{}", verified.stdout, verified.stderr);
         assert!(verified.stdout.contains("confirmed"), "{}", verified.stdout);
         let text = std::fs::read_to_string(dir.path("evidence.json")).unwrap();
-        let before = if code == 1 { "[0,2,4]" } else { "[0,2]" };
+        let before = if code == 1 { "[0,2,4]" } else { "[0,2,4,6]" };
         assert!(text.contains(before), "{text}");
         dir.write("forged.json", &text.replace(before, sample));
         let forged = dir.run(&["verify", "forged.json", file]);
@@ -439,7 +443,7 @@ fn a_stream_that_check_would_refuse_repair_or_doubt_is_not_valid() {
         (0, "ok", "read", "[2 nil]", 4),
     ];
     watch(&pairs, &[], 254, "hint: --independent");
-    watch(&pairs, &["--independent"], 0, "0 violations");
+    watch(&pairs, &["--independent"], 2, "no read began after a write");
     // By the times the read is stale.
     let two_logs = [
         (0, "invoke", "read", "nil", 30),
@@ -448,7 +452,7 @@ fn a_stream_that_check_would_refuse_repair_or_doubt_is_not_valid() {
         (1, "ok", "write", "1", 20),
     ];
     watch(&two_logs, &[], 2, "times go back");
-    watch(&two_logs, &["--order", "lines"], 0, "0 violations");
+    watch(&two_logs, &["--order", "lines"], 2, "no read began after a write");
 }
 
 /// A history of one register with many clients. All writes crashed, and they have few values, so

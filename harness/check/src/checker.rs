@@ -5,8 +5,8 @@ use std::sync::Arc;
 use anyhow::anyhow;
 use workloads::checker::transitions::{Transitions, check_transitions};
 use workloads::checker::{
-    AnomalyFilter, Budget, Check, CheckOptions, CheckerInfo, anomaly_kinds, check_filtered,
-    ignores_times,
+    AnomalyFilter, Budget, Check, CheckOptions, CheckerInfo, ModelKind, anomaly_kinds,
+    check_filtered, ignores_times,
 };
 use workloads::history::Operation;
 use workloads::model::UnsuitableOperation;
@@ -29,6 +29,13 @@ impl Checker {
         match self {
             Checker::Known(info, _) => info.property,
             Checker::Own(_) => LINEARIZABLE,
+        }
+    }
+
+    pub(crate) fn model_kind(&self) -> ModelKind {
+        match self {
+            Checker::Known(..) => ModelKind::BuiltIn,
+            Checker::Own(_) => ModelKind::Own,
         }
     }
 

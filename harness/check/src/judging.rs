@@ -157,7 +157,7 @@ fn read_and_judge(job: &Job, spending: &Spending, cpu: Duration) -> anyhow::Resu
                 notes.push("the verifier could not confirm the verdict".to_owned());
             }
             check = of_job::name(check, job, &operations, spending);
-            notes.extend(doubt_vacuous(&mut check, &operations));
+            doubt_vacuous(&mut check, &operations, job.checker.model_kind());
             explain_lookalikes(&mut check, &operations);
             check
         }

@@ -2,8 +2,7 @@
 //! affects all of its events, so the later events only go to the checker.
 
 use record::output;
-use workloads::checker::{Check, Verdict, doubt_vacuous};
-use workloads::history::{Event, EventOrder, RecordingError, check_stream_part};
+use workloads::history::{Event, EventOrder, Outcome, RecordingError, check_stream_part};
 
 /// Number of events that are examined together.
 const EVENTS: usize = 10_000;
@@ -12,7 +11,6 @@ const EVENTS: usize = 10_000;
 pub(crate) struct Opening {
     /// The name of the stream in notes.
     name: String,
-    property: &'static str,
     order: EventOrder,
     events: Vec<Event>,
     is_first_part: bool,
@@ -22,10 +20,9 @@ pub(crate) struct Opening {
 }
 
 impl Opening {
-    pub(crate) fn new(name: String, property: &'static str, order: EventOrder) -> Opening {
+    pub(crate) fn new(name: String, order: EventOrder) -> Opening {
         Opening {
             name,
-            property,
             order,
             events: Vec::new(),
             is_first_part: true,
@@ -63,9 +60,8 @@ impl Opening {
             }
         }
         if !examined.operations.is_empty() {
-            let mut check = Check::new(self.property, Verdict::Valid, String::new());
-            doubt_vacuous(&mut check, &examined.operations);
-            self.vacuous = (check.verdict == Verdict::Unknown).then_some(check.summary);
+            let has_success = examined.operations.iter().any(|it| it.outcome == Outcome::Ok);
+            self.vacuous = (!has_success).then(|| "no operation succeeded".to_owned());
         }
         Ok(())
     }

@@ -138,7 +138,7 @@ fn text_without_quotes_in_a_log_is_not_cut() {
     let errors = "0\t:invoke\t:write\t\"a b\"\n0\t:info\t:write\t\"a b\"\tno leader\n\
         :nemesis\t:info\t:start\tcut n1 off\n1\t:invoke\t:read\tnil\n1\t:ok\t:read\t\"a b\"\t:slow\n";
     folder.write("log.txt", errors);
-    folder.check("log.txt --model register", 0, "Valid");
+    folder.check("log.txt --model register", 2, "no write succeeded");
 }
 
 const MANIFEST: &str =
@@ -169,7 +169,10 @@ fn a_manifest_is_read_however_it_was_saved() {
 #[test]
 fn quotes_of_json_in_a_manifest_stay() {
     let folder = Folder::new();
-    folder.write("fine.jsonl", history(&[read(json!("0"))]));
+    folder.write(
+        "fine.jsonl",
+        history(&[read(json!("0")), ("write", json!(1), json!(1)), read(json!(1))]),
+    );
     for initial in [r#""0""#, r#""""0""""#] {
         folder.write("table.tsv", MANIFEST.replace("null", initial));
         folder.check("--manifest table.tsv", 0, "1 agree");

@@ -9,7 +9,7 @@ use checker::linearizable::Unlimited;
 use checker::model::Initial;
 use checker::online::Watcher;
 use checker::transitions::{Call, Transitions, check_transitions};
-use checker::{CHECKERS, CheckOptions, CheckerInfo, Verdict, doubt_vacuous};
+use checker::{CHECKERS, CheckOptions, CheckerInfo, ModelKind, Verdict, doubt_vacuous};
 use history::{Operation, Outcome, Value};
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
@@ -189,9 +189,9 @@ fn compare(
             Watcher::with_transitions(&own, Value::Null),
         ),
     };
-    let mut has_only_changes = false;
+    let kind = if info.is_some() { ModelKind::BuiltIn } else { ModelKind::Own };
     let expected = check.map_or(Verdict::Unknown, |mut check| {
-        has_only_changes = doubt_vacuous(&mut check, &operations).is_some();
+        doubt_vacuous(&mut check, &operations, kind);
         check.verdict
     });
     let capacity = if rng.random_bool(0.5) { rng.random_range(4..OPERATIONS_MAX) } else { 1_000 };
@@ -206,7 +206,7 @@ fn compare(
     let ending = watcher.finish(&Unlimited);
     violations += ending.violations.len();
     let is_long = operations.len() > capacity;
-    let is_decided = expected != Verdict::Unknown && !has_only_changes;
+    let is_decided = expected != Verdict::Unknown;
     counts.histories += 1;
     counts.valid += u64::from(expected == Verdict::Valid);
     counts.invalid += u64::from(expected == Verdict::Invalid);

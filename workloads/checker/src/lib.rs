@@ -64,7 +64,7 @@ pub use session::Guarantee;
 pub use table::{
     CHECKERS, CheckFn, CheckOptions, CheckerInfo, Method, checker, final_anomalies, ignores_times,
 };
-pub use vacuous::doubt_vacuous;
+pub use vacuous::{ModelKind, doubt_vacuous};
 
 use history::Value;
 use serde::{Deserialize, Serialize};

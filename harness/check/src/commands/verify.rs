@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::Context;
 use report::exit_code::{Exit, Tally};
 use report::{shown, stdout};
-use workloads::checker::{Check, Verdict, checker, doubt_vacuous, ignores_times};
+use workloads::checker::{Check, ModelKind, Verdict, checker, doubt_vacuous, ignores_times};
 use workloads::evidence::{self, Evidence, Outcome};
 use workloads::history::Recording;
 
@@ -39,7 +39,7 @@ fn verify_and_tell(args: &VerifyArgs) -> anyhow::Result<Tally> {
     let mut verification = evidence::verify(&evidence, &operations);
     if verification.outcome == Outcome::Confirmed && evidence.verdict == Verdict::Valid {
         let mut check = Check::new(&evidence.property, Verdict::Valid, String::new());
-        doubt_vacuous(&mut check, &operations);
+        doubt_vacuous(&mut check, &operations, ModelKind::BuiltIn);
         if operations.is_empty() {
             verification.outcome = Outcome::Unproved("no operation was recorded".to_owned());
         } else if check.verdict == Verdict::Unknown {

@@ -10,7 +10,7 @@ use report::{shown, stdout};
 use serde::Serialize;
 use workloads::checker::online::{Violation, Watched, Watcher};
 use workloads::checker::transitions::TransitionsError;
-use workloads::checker::{Budget, CHECKERS, CheckOptions, Verdict, checker};
+use workloads::checker::{Budget, CHECKERS, CheckOptions, Verdict};
 use workloads::history::{Event, EventOrder, Process, Value, moments};
 use workloads::model::Initial;
 use workloads::plural::format_count;
@@ -116,8 +116,7 @@ fn judge_stream(
     let (sender, events) = sync_channel::<anyhow::Result<Event>>(EVENTS_MAX);
     let name = source.name();
     let order = source.order;
-    let property = checker(&args.model, args.property.as_deref()).map(|info| info.property);
-    let mut opening = Opening::new(name.clone(), property.unwrap_or(LINEARIZABLE), order);
+    let mut opening = Opening::new(name.clone(), order);
     let mut tally = Tally::default();
     let mut examine_and_tell = |opening: &mut Opening, found: &[Violation]| {
         if !found.is_empty() {

@@ -10,7 +10,7 @@
 
 use std::sync::Arc;
 
-use history::{Event, Operation, Outcome, Pairing, ProcessReuse, Value};
+use history::{Event, Operation, Pairing, ProcessReuse, Value};
 use rustc_hash::FxHashSet;
 
 use super::Violation;
@@ -22,7 +22,7 @@ use super::windows::Windows;
 use crate::linearizable::StepBudget;
 use crate::model::Initial;
 use crate::transitions::{Transitions, check_transitions, known_specification};
-use crate::vacuous::is_observation;
+use crate::vacuous::{ModelKind, ReadAfterWrite};
 use crate::{
     Budget, Check, CheckOptions, CheckerInfo, Counterexample, Verdict, checker, doubt_vacuous,
 };
@@ -31,7 +31,6 @@ use crate::{
 const CAPACITY: usize = 100_000;
 /// Maximum number of times that a check polls its budget, before the stream ends.
 const QUESTIONS_MAX: u64 = 2_000;
-const NO_OBSERVATION: &str = "no operation returned anything to compare";
 
 /// An online checker for a stream of events, whose memory does not grow with the number of events.
 pub struct Watcher {
@@ -42,8 +41,8 @@ pub struct Watcher {
     open: OpenOperations,
     /// All operations, while they fit.
     whole: Option<Pairing>,
-    /// Whether an operation returned something that can be wrong.
-    has_observation: bool,
+    kind: ModelKind,
+    read_after_write: ReadAfterWrite,
     has_violation: bool,
     /// Whether an operation completed since all of them were probed.
     is_new: bool,
@@ -116,6 +115,10 @@ impl Watcher {
 
     fn with_judge(judge: Judge, checker: Checker, options: CheckOptions) -> Watcher {
         let is_copied = !matches!(judge, Judge::Registers(_));
+        let (property, kind) = match checker {
+            Checker::Known(info) => (info.property, ModelKind::BuiltIn),
+            Checker::Own(_) => ("linearizable", ModelKind::Own),
+        };
         Watcher {
             judge,
             checker,
@@ -123,7 +126,8 @@ impl Watcher {
             capacity: CAPACITY,
             open: OpenOperations::default(),
             whole: is_copied.then(|| Pairing::new(ProcessReuse::Rename)),
-            has_observation: false,
+            kind,
+            read_after_write: ReadAfterWrite::new(property, kind),
             has_violation: false,
             is_new: false,
             ended: FxHashSet::default(),
@@ -160,12 +164,7 @@ impl Watcher {
         let paired = self.open.push(event);
         if let Paired::Completed(operation) = &paired {
             self.is_new = true;
-            // A model of the user may refuse any operation.
-            self.has_observation = self.has_observation
-                || match self.checker {
-                    Checker::Known(_) => is_observation(operation),
-                    Checker::Own(_) => operation.outcome == Outcome::Ok,
-                };
+            self.read_after_write.push(operation);
         }
         let found = match (&mut self.judge, paired) {
             (_, Paired::Nothing) => Vec::new(),
@@ -230,8 +229,8 @@ impl Watcher {
         if let (Judge::Windows(windows), None) = (&self.judge, &self.open.obstacle) {
             obstacles.extend(windows.left_out(self.capacity));
         }
-        if !self.has_observation && !self.has_violation {
-            obstacles.push(NO_OBSERVATION.to_owned());
+        if !self.has_violation {
+            obstacles.extend(self.read_after_write.lack());
         }
         let is_ambiguous = matches!(&self.judge, Judge::Windows(windows) if windows.has_repeats);
         let verdict = match (self.has_violation && !is_ambiguous, obstacles.is_empty()) {
@@ -267,7 +266,7 @@ impl Watcher {
         if is_spent && ending.verdict != Verdict::Unknown {
             return Ending { violations, ..ending };
         }
-        doubt_vacuous(&mut check, all);
+        doubt_vacuous(&mut check, all, self.kind);
         let (verdict, obstacle) = match check.verdict {
             Verdict::Invalid => {
                 violations.extend(self.unreported(check, all));
@@ -275,9 +274,6 @@ impl Watcher {
             }
             Verdict::Valid if self.has_violation => {
                 (Verdict::Unknown, Some("later events explain the violations".to_owned()))
-            }
-            Verdict::Valid if !self.has_observation => {
-                (Verdict::Unknown, Some(NO_OBSERVATION.to_owned()))
             }
             Verdict::Valid => (Verdict::Valid, None),
             Verdict::Unknown => (Verdict::Unknown, Some(check.reason.unwrap_or(check.summary))),
