@@ -50,6 +50,11 @@ pub trait NodeControl: Send + Sync {
         None
     }
 
+    /// Whether the adapter file or an earlier fault of a disk explains this exit status of a node.
+    fn may_exit_with(&self, _node: NodeId, _status: i32) -> bool {
+        false
+    }
+
     /// Notes that a node had to be killed, because it had not ended `patience` after SIGTERM.
     fn note_hung_stop(&self, _node: NodeId, _patience: Duration) {}
 

@@ -18,6 +18,8 @@ pub const OPTIONAL: &str = "optional";
 /// In a system of several services, the parameter that is true if a majority of the fault's own group
 /// stayed connected and running.
 pub const QUORUM_LEFT_IN_GROUP: &str = "quorum_left_in_group";
+/// The parameter that describes an exit after SIGTERM which may have been a crash.
+pub const UNDECLARED_EXIT: &str = "undeclared_exit";
 /// The parameter with the time at which the heal began. A node may serve again before the heal is complete.
 pub const HEAL_BEGAN: &str = "heal_began";
 

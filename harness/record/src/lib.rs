@@ -14,7 +14,8 @@ pub mod refusal;
 pub mod stop;
 
 pub use fault::{
-    EVENT, FaultOutcome, FaultRecord, HEAL_BEGAN, OPTIONAL, QUORUM_LEFT_IN_GROUP, replace_or_push,
+    EVENT, FaultOutcome, FaultRecord, HEAL_BEGAN, OPTIONAL, QUORUM_LEFT_IN_GROUP, UNDECLARED_EXIT,
+    replace_or_push,
 };
 pub use node_id::NodeId;
 pub use read_mode::ReadMode;

@@ -66,13 +66,18 @@ pub(crate) fn baseline(data: &RunData<'_>) -> Vec<Check> {
 }
 
 pub(crate) fn crash(data: &RunData<'_>) -> Vec<Check> {
-    let Recording { run, facts, .. } = data.recording;
+    let Recording { run, facts, faults, .. } = data.recording;
     // The harness does not see the processes and logs of an external cluster.
     let sees_nodes = run.system != "external" || !facts.node_findings.is_empty();
     if !sees_nodes || data.made.iter().any(|check| check.name == CRASH) {
         return Vec::new();
     }
-    vec![check_crash(facts, data.folder.map(node_log::count_log_lines))]
+    let check = check_crash(facts, data.folder.map(node_log::count_log_lines));
+    let exit = faults.iter().find_map(|fault| fault.parameters[record::UNDECLARED_EXIT].as_str());
+    match exit.filter(|_| check.verdict == Verdict::Valid) {
+        Some(exit) => vec![checklist::unknown_check(CRASH, "a node may have crashed", exit)],
+        None => vec![check],
+    }
 }
 
 pub(crate) fn limits(data: &RunData<'_>) -> Vec<Check> {

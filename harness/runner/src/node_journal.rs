@@ -36,7 +36,7 @@ pub enum Change {
     Resumed,
     /// The harness has ended the current process, or a fault allows the process to end.
     ExitAllowed,
-    /// A fault has asked the node to stop, and has killed it because it still ran after this time.
+    /// The harness has asked the node to stop, and has killed it because it still ran after this time.
     HungAtStop {
         seconds: u64,
     },

@@ -97,6 +97,10 @@ def run_node(number: int, data: str, peers: list[str]) -> None:
 
     if SWITCH == "hangs-at-sigterm" and not node.is_restarted:
         signal.signal(signal.SIGTERM, signal.SIG_IGN)
+    if SWITCH == "hangs-at-the-end":
+        signal.signal(signal.SIGTERM, lambda *_: time.sleep(999))
+    if SWITCH == "fails-at-sigterm":
+        signal.signal(signal.SIGTERM, lambda *_: os._exit(3))
     if not node.leads:
         threading.Thread(target=node.follow, daemon=True).start()
     host, port = peers[number - 1].split(":")

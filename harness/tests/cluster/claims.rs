@@ -26,6 +26,8 @@ const CASES: &[Case] = &[
     ("refuses-a-key", KILL, "", Some("serving")),
     ("panics", KILL, "", Some("crash")),
     ("hangs-at-sigterm", "restart n1", "", Some("crash")),
+    ("hangs-at-the-end", KILL, "", Some("crash")),
+    ("fails-at-sigterm", "restart n1", "", Some("crash")),
     ("fails-an-assertion", KILL, "", Some("clients")),
     ("lone-servers", "pause n2", "", Some("cluster")),
     ("empty-fault", "command cut", EMPTY_FAULT, Some("faults")),

@@ -82,7 +82,9 @@ pub(super) fn with_earlier_sign(mut anomaly: Anomaly, earlier: &Counterexample) 
 pub(crate) fn with_last_read(mut example: Anomaly, last: &TimedOperation<'_>) -> Anomaly {
     let label = label(example.operations.len());
     let shown = one_operation(&example.kind, last, last.text(), String::new()).operations.remove(0);
-    example.explanation.push(format!("{label} is the last successful read through its node."));
+    example
+        .explanation
+        .push(format!("{label} is the last successful read of that data through its node."));
     example.wrong.push(example.operations.len());
     example.operations.push(CounterexampleOperation { label, ..shown });
     example

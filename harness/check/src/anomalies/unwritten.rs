@@ -36,7 +36,7 @@ pub(super) fn find(part: &Part, events: &[Event]) -> Option<Anomaly> {
     let read = reads.find(|read| read.completion.is_some_and(|result| !is_written(result)))?;
     let value = words::shorten(&read.completion?.value.to_string(), VALUE_MAX);
     let explanation =
-        format!("Before A ended, every write of {value} to its key had failed or not begun.");
+        format!("Every write of {value} to the key of A failed, or began after A had ended.");
     let mut anomaly = one_operation(UNWRITTEN_VALUE, read, format!("read -> {value}"), explanation);
     let result = read.completion?;
     let refused = operations.iter().rfind(|it| {

@@ -26,7 +26,7 @@ const ENDED_BY_SIGTERM: i32 = 128 + 15;
 const ENDED_BY_SIGKILL: i32 = 128 + 9;
 
 /// The timeout for a node to exit after SIGTERM, as in Kubernetes.
-const END_PATIENCE: Duration = Duration::from_secs(30);
+pub const END_PATIENCE: Duration = Duration::from_secs(30);
 /// Time for a started node to answer, before the next node's turn comes.
 const SERVE_PATIENCE: Duration = Duration::from_secs(10);
 /// Maximum number of restart rounds in one fault.
@@ -154,6 +154,9 @@ struct Tally {
     /// Number of exits by status.
     statuses: BTreeMap<i32, u32>,
     problems: Vec<String>,
+    /// The first exit after SIGTERM that nothing declares or explains, as a sentence.
+    #[serde(skip)]
+    undeclared_exit: Option<String>,
 }
 
 impl Tally {
@@ -263,10 +266,14 @@ impl Worker {
                     }
                 } else if terminates && !ended {
                     let status = status.unwrap_or(-1);
-                    self.done.problem(format!(
+                    let problem = format!(
                         "{node} ended with status {status} on SIGTERM (if that is its ordinary stop, \
                          write `shutdown = {status}` in [exits])"
-                    ));
+                    );
+                    if status < 128 && !was_hindered && !self.control.may_exit_with(node, status) {
+                        self.done.undeclared_exit.get_or_insert_with(|| problem.clone());
+                    }
+                    self.done.problem(problem);
                 }
             }
             Ok(state) => self.done.problem(format!("{node} is {state:?}")),
@@ -332,6 +339,9 @@ impl ActiveFault for ActiveCycles {
         }
         record.healed_time = Some(context.now());
         let done = done.unwrap_or_default();
+        if let Some(exit) = &done.undeclared_exit {
+            record.parameters[record::UNDECLARED_EXIT] = json!(exit);
+        }
         // The fault may heal before each node has had its turn.
         if self.cycles.order == Order::InTurn && !done.pids.is_empty() {
             let Cycles { verb, selector, .. } = self.cycles;

@@ -94,6 +94,7 @@ pub use command::{COMMAND, WITHOUT_PROBE, check_command, named_command};
 pub use corrupt::CORRUPT;
 pub(crate) use corrupt_file::CORRUPT_FILE;
 pub(crate) use crash_loop::CRASH_LOOP;
+pub use cycles::END_PATIENCE;
 pub use delay::DELAY;
 pub(crate) use disk_error::DISK_ERROR;
 pub(crate) use disk_full::DISK_FULL;

@@ -256,9 +256,11 @@ pub(crate) async fn start_and_record(
     }
     drop(live_run);
     remove_run_data(options, &system, &cluster).await;
+    let is_healthy = recorded.as_ref().is_ok_and(|it| it.facts.recovery.is_some());
+    let must_end = is_healthy && !stop.is_requested() && options.judges_final_stop();
     let crashes = tokio::task::spawn_blocking({
         let cluster = cluster.clone();
-        move || cluster.stop_with_failures()
+        move || cluster.stop_with_failures(must_end)
     })
     .await
     .unwrap_or_else(|_| {

@@ -119,7 +119,7 @@ impl<'a> Judge<'a> {
         self.findings.add_told(kind, read.key.as_ref(), &involved, &[wrong], shown, || {
             vec![match earlier {
                 [_, None] => format!(
-                    "{} saw {}, but every write of it had failed or not begun.",
+                    "{} saw {}, but every write of it failed or began later.",
                     label(wrong),
                     format_truncated(element.unwrap_or(value))
                 ),

@@ -5,7 +5,7 @@
 //! 3. A crash in the log is a failure, whether or not its process ended; `excuses` has the exceptions.
 //! 4. A node may refuse a damaged file in any way. An invalid access to memory is no refusal.
 //! 5. A restart policy excuses an exit with an error only during the first start, or once a fault has begun.
-//! 6. A node that a fault had to kill, because it did not stop on request, has failed.
+//! 6. A node that had to be killed, because it did not stop on request, has failed.
 //!
 //! A journal without [`Change::Stopping`] was cut off. Whatever a later event could have excused is no failure.
 

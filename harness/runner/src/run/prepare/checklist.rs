@@ -48,6 +48,12 @@ impl ResolvedRun {
         })
     }
 
+    /// Whether a node must end on the SIGTERM at the end of the run. The first process of a container usually ignores
+    /// the signal, and several built-in systems wait for their peers, which stop at the same time.
+    pub(in crate::run) fn judges_final_stop(&self) -> bool {
+        self.spec.control.is_none() && self.adapter.as_ref().is_some_and(|it| !it.has_node_image())
+    }
+
     fn required_checks(&self) -> Vec<String> {
         if self.spec.control.is_some() {
             return [CONTROL, COMPLETE, CRASH].map(str::to_owned).into();

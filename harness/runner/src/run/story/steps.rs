@@ -100,7 +100,8 @@ impl<'a> Story<'a> {
             Change::ChildDied { .. } => is_own_crash || is_in_time && !is_stopped,
             Change::Stopping => {
                 self.failure.node == Some(event.node)
-                    && matches!(self.failure.kind, Kind::Crash(_) | Kind::Logged(_))
+                    && (matches!(self.failure.kind, Kind::Crash(_) | Kind::Logged(_))
+                        || self.failure.signature.is_hang_at_stop())
                     && time <= self.failure.span.end()
                     && self.failure.span.exact().is_some()
             }

@@ -61,6 +61,13 @@ impl NodeControl for ClusterControl {
         self.cluster.service_of(node).stop_timeout
     }
 
+    fn may_exit_with(&self, node: NodeId, status: i32) -> bool {
+        let expected = self.cluster.expected(node);
+        self.cluster.system.may_end_with(status)
+            || expected.first_damage.is_some()
+            || !expected.after_disk_faults.is_empty()
+    }
+
     fn note_hung_stop(&self, node: NodeId, patience: Duration) {
         self.cluster.note(node, Change::HungAtStop { seconds: patience.as_secs() });
     }

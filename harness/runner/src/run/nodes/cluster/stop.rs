@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::Instant;
 
+use nemesis::faults::END_PATIENCE;
 use platform::{NodeId, ProcessState};
 use record::FaultRecord;
 use systems::LogRules;
@@ -16,6 +17,9 @@ use crate::run::logs::agreement_logs::LogsOfRun;
 use crate::run::logs::crashes::{self, ProcessLog};
 use crate::run::logs::node_failures;
 
+/// The status of a process that SIGKILL has ended.
+const KILLED: i32 = 128 + nix::libc::SIGKILL;
+
 /// The recorded part of a run, from which log lines get their times.
 pub(crate) struct Timeline<'a> {
     pub folder: &'a Path,
@@ -27,10 +31,11 @@ impl Cluster {
     /// Stops all nodes. Describes each node that had ended by itself, or logged something that a
     /// healthy node never logs.
     pub fn stop(&self) -> Vec<String> {
-        sentences(&self.stop_with_failures())
+        sentences(&self.stop_with_failures(false))
     }
 
-    pub(in crate::run) fn stop_with_failures(&self) -> Vec<Failure> {
+    /// With `must_end`, each node gets its whole `stop-timeout`, and has hung if it does not end by then.
+    pub(in crate::run) fn stop_with_failures(&self, must_end: bool) -> Vec<Failure> {
         for &node in &self.nodes {
             let _seen = self.observe(node);
             self.note(node, Change::Stopping);
@@ -39,11 +44,7 @@ impl Cluster {
         self.tell_world(&Request::End);
         std::thread::scope(|scope| {
             for &node in &self.nodes {
-                scope.spawn(move || {
-                    // The platform reports nodes that it could not stop; they end with the harness.
-                    let _ = self.platform.process().terminate(node, STOP_TIMEOUT);
-                    drop(self.observe(node));
-                });
+                scope.spawn(move || self.stop_node(node, must_end));
             }
         });
         let journal = self.events();
@@ -54,6 +55,20 @@ impl Cluster {
         failures.sort_by_key(|failure| failure.span.end());
         failures.extend(self.disks.remove().into_iter().map(crashes::reported));
         failures
+    }
+
+    fn stop_node(&self, node: NodeId, must_end: bool) {
+        let must_end = must_end && self.system.shutdown_status() != KILLED;
+        let own_timeout = self.service_of(node).stop_timeout.unwrap_or(END_PATIENCE);
+        let patience = if must_end { own_timeout } else { STOP_TIMEOUT };
+        let began = Instant::now();
+        // The platform reports nodes that it could not stop; they end with the harness.
+        let state = self.platform.process().terminate(node, patience);
+        let was_killed = matches!(state, Ok(ProcessState::Gone { status: Some(KILLED) }));
+        if must_end && was_killed && began.elapsed() >= patience {
+            self.note(node, Change::HungAtStop { seconds: patience.as_secs() });
+        }
+        drop(self.observe(node));
     }
 
     /// A check for each agreement rule of the system, on the logs as they are now.
@@ -78,7 +93,7 @@ impl Cluster {
             else {
                 return false;
             };
-            status != 128 + nix::libc::SIGKILL && !self.may_be_gone(node)
+            status != KILLED && !self.may_be_gone(node)
         };
         self.nodes.iter().copied().filter(has_crashed).collect()
     }
