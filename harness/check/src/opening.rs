@@ -13,7 +13,8 @@ pub(crate) struct Opening {
     name: String,
     order: EventOrder,
     events: Vec<Event>,
-    is_first_part: bool,
+    /// The number of events that were examined first. An early violation makes that part short.
+    pub(crate) first_part: Option<usize>,
     /// The reason why the events so far are inconclusive.
     vacuous: Option<String>,
     is_out_of_order: bool,
@@ -25,7 +26,7 @@ impl Opening {
             name,
             order,
             events: Vec::new(),
-            is_first_part: true,
+            first_part: None,
             vacuous: Some("no operation was recorded".to_owned()),
             is_out_of_order: false,
         }
@@ -54,7 +55,8 @@ impl Opening {
                     .to_owned(),
             );
         }
-        if std::mem::take(&mut self.is_first_part) {
+        if self.first_part.is_none() {
+            self.first_part = Some(events.len());
             for note in examined.notes {
                 output::note(&format!("{}: {note}", self.name));
             }

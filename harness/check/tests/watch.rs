@@ -90,10 +90,14 @@ fn the_initial_value_counts_as_for_check() {
     both("0 read -> 4 ; 0 write 5 ; 1 read -> 5", &["register", "--initial", "any"], 0);
     both("0 read -> 4 ; 1 read -> 5", &["register", "--initial", "any"], 1);
     both("0 add 1 ; 0 read -> 4", &["counter", "--initial", "any"], 0);
-    both("0 release", &["mutex", "--initial", r#""locked""#], 0);
-    both("0 read -> []", &["set", "--initial", "[1]"], 0);
+    both(
+        "0 release ; 1 acquire ; 1 release ; 0 acquire",
+        &["mutex", "--initial", r#""locked""#],
+        0,
+    );
+    both("0 add 2 ; 0 read -> [2]", &["set", "--initial", "[1]"], 0);
     let model = TestFile::new("jq", "select(.result == .state) | .state");
-    both("0 read -> 4", &[model.name(), "--initial", "4"], 0);
+    both("0 get -> 4 ; 0 peek -> 4 ; 0 read -> 4", &[model.name(), "--initial", "4"], 0);
     both("0 read -> 4", &[model.name(), "--initial", "any"], REFUSED);
     both("0 read -> 4", &[model.name(), "--property", "serializable"], REFUSED);
 }

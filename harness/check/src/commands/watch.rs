@@ -29,8 +29,6 @@ const PAUSE_OF_REGISTERS: Duration = Duration::from_millis(25);
 /// Time and memory for the check at the end of the stream: the defaults of `check`.
 const LAST_TIME: Duration = Duration::from_secs(60);
 const LAST_BYTES: usize = 2 << 30;
-/// Number of events whose order [`Opening`] examines in any case.
-const EXAMINED: u64 = 10_000;
 /// Maximum number of events in the queue for the checker. A full queue blocks the writer of the stream.
 const EVENTS_MAX: usize = 1 << 14;
 
@@ -74,13 +72,13 @@ impl StepsBack {
         self.latest = own;
     }
 
-    /// A warning if `check` might order the events differently, and the first events could not reveal that.
-    fn doubt(&self, order: EventOrder) -> Option<String> {
+    /// A warning if `check` might order the events differently, and the first `examined` events could not reveal that.
+    fn doubt(&self, order: EventOrder, examined: u64) -> Option<String> {
         let [time, index] = self.first;
         let number = match order {
             EventOrder::Lines => None,
             EventOrder::Times => time,
-            EventOrder::Detect => [time, index].into_iter().flatten().find(|&at| at >= EXAMINED),
+            EventOrder::Detect => [time, index].into_iter().flatten().find(|&at| at >= examined),
         }?;
         Some(format!(
             "event {number} is older than the one before it, but a stream is checked in the order \
@@ -184,7 +182,8 @@ fn judge_stream(
         (verdict, vec!["interrupted before the stream ended".to_owned()])
     };
     // In another order, the same events may have no violation.
-    if let Some(doubt) = opening.unknown_reason().or_else(|| steps_back.doubt(order)) {
+    let examined = opening.first_part.unwrap_or(0) as u64;
+    if let Some(doubt) = opening.unknown_reason().or_else(|| steps_back.doubt(order, examined)) {
         text::note(&name, &doubt);
         verdict = Verdict::Unknown;
     }
