@@ -97,7 +97,7 @@ fn the_initial_value_counts_as_for_check() {
     );
     both("0 add 2 ; 0 read -> [2]", &["set", "--initial", "[1]"], 0);
     let model = TestFile::new("jq", "select(.result == .state) | .state");
-    both("0 get -> 4 ; 0 peek -> 4 ; 0 read -> 4", &[model.name(), "--initial", "4"], 0);
+    both("0 touch -> 4 ; 0 read -> 4", &[model.name(), "--initial", "4"], 0);
     both("0 read -> 4", &[model.name(), "--initial", "any"], REFUSED);
     both("0 read -> 4", &[model.name(), "--property", "serializable"], REFUSED);
 }

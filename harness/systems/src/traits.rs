@@ -302,6 +302,10 @@ pub trait System: Nodes {
     /// long after the heal.
     fn abandon_probes(&self) {}
 
+    /// Ends the client programs that are kept for later requests, because a node may wait for their connections
+    /// before it stops.
+    fn end_client_programs(&self) {}
+
     /// The error with which a node refuses clients, if the system can tell it.
     fn refusal(&self, _node: NodeId, _address: SocketAddr) -> BoxFuture<'_, Option<String>> {
         Box::pin(async { None })

@@ -99,6 +99,9 @@ def run_node(number: int, data: str, peers: list[str]) -> None:
         signal.signal(signal.SIGTERM, signal.SIG_IGN)
     if SWITCH == "hangs-at-the-end":
         signal.signal(signal.SIGTERM, lambda *_: time.sleep(999))
+    if SWITCH == "drains":
+        Server.daemon_threads = False
+        signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
     if SWITCH == "fails-at-sigterm":
         signal.signal(signal.SIGTERM, lambda *_: os._exit(3))
     if not node.leads:
@@ -112,6 +115,8 @@ class Registers(Client):
         return ask(f"n1:{self.port}" if SWITCH == "lone-servers" else self.address, f, key, value)
 
     def status(self) -> Status:
+        if SWITCH == "drains":
+            self.idle = socket.create_connection((self.host, self.port))
         return {"leads": self.call("status")}
 
     def read(self, key: int, _: None) -> int | None:

@@ -32,6 +32,7 @@ const CASES: &[Case] = &[
     ("lone-servers", "pause n2", "", Some("cluster")),
     ("empty-fault", "command cut", EMPTY_FAULT, Some("faults")),
     ("correct", "restart n1", DIGEST, None),
+    ("drains", KILL, "", None),
     ("logs-errors", KILL, "", None),
     ("refuses-cas-plainly", KILL, "", None),
     ("declares-refusals", KILL, r#"client.expected = ["try again"]"#, None),

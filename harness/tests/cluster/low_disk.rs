@@ -103,7 +103,7 @@ fn a_continued_suite_is_unknown() {
     for (switch, fill) in cases {
         let script = format!(
             "\"$0\" suite n.toml --explain-budget=0s & await '\"type\":\"ok\"'; {fill}
-             ! wait $!; rm results/filler; sed -i 's/{switch}/correct/' mine.toml
+             ! wait $!; rm results/filler; touch repaired
              \"$0\" suite n.toml --explain-budget=0s"
         );
         let ended = on_a_small_disk(switch, &script);

@@ -104,7 +104,10 @@ impl ReadAfterWrite {
             self.is_found |= self.kind == ModelKind::BuiltIn && operation.f == "watch";
             self.read(operation, &[Part::Any], if waits { end } else { operation.invoke_index });
         }
-        if effect.map_or(self.kind == ModelKind::Own, |(effect, _)| effect != Effect::Read) {
+        // A store that keeps nothing returns nil too.
+        let writes_nil = operation.f == "write" && operation.invoked.is_null();
+        let changes = effect.map_or(self.kind == ModelKind::Own, |(it, _)| it != Effect::Read);
+        if changes && !writes_nil {
             self.write(operation, Part::Whole, end);
         }
     }

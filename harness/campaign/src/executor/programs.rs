@@ -120,8 +120,16 @@ mod tests {
         node.start = ["sh", "-c", "exec {{ here }}/bin/{{ settings.engine }}", "{{ here }}/conf/{{ node }} main.py"]
         client.run = ["sh", "client.sh"]
     "#;
-    const USED: [&str; 6] =
-        ["bin/a", "bin/b", "main.py", "lib/module.py", "client.sh", "adapter.toml"];
+    const USED: [&str; 8] = [
+        "bin/a",
+        "bin/b",
+        "main.py",
+        "lib/module.py",
+        "client.sh",
+        "adapter.toml",
+        "js/client.js",
+        "js/pool.js",
+    ];
     const UNUSED: [&str; 4] = ["notes.txt", "bin/c", ".git/hook.py", "results/1/copy.py"];
 
     fn project() -> tempfile::TempDir {
@@ -132,6 +140,7 @@ mod tests {
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(&path, if name == "adapter.toml" { ADAPTER } else { name }).unwrap();
         }
+        fs::write(folder.path().join("client.sh"), "exec node $(dirname $0)/js/client.js").unwrap();
         folder
     }
 

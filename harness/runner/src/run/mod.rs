@@ -258,6 +258,9 @@ pub(crate) async fn start_and_record(
     remove_run_data(options, &system, &cluster).await;
     let is_healthy = recorded.as_ref().is_ok_and(|it| it.facts.recovery.is_some());
     let must_end = is_healthy && !stop.is_requested() && options.judges_final_stop();
+    if must_end {
+        system.end_client_programs();
+    }
     let crashes = tokio::task::spawn_blocking({
         let cluster = cluster.clone();
         move || cluster.stop_with_failures(must_end)

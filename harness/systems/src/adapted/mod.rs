@@ -481,4 +481,8 @@ impl System for AdaptedSystem {
     fn abandon_probes(&self) {
         self.wire.abandon_probes();
     }
+
+    fn end_client_programs(&self) {
+        self.wire.end_client_programs();
+    }
 }

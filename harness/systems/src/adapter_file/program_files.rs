@@ -15,6 +15,9 @@ use crate::{Settings, installed};
 
 /// Maximum number of entries that are looked at below one folder.
 const ENTRIES_MAX: usize = 20_000;
+/// Maximum number of files that are searched for the names of further files, and their maximum size.
+const SCRIPTS_MAX: usize = 200;
+const SCRIPT_BYTES_MAX: u64 = 256 << 10;
 /// The folders of the distribution's tools. Such a tool counts only where a command begins with it, because the
 /// machines of one CI system differ in them.
 const OF_DISTRIBUTION: [&str; 4] = ["/bin", "/sbin", "/usr/bin", "/usr/sbin"];
@@ -65,11 +68,30 @@ impl Adapter {
             named.extend(called.filter(is_own).flat_map(|path| path.canonicalize()));
         }
         named.extend(of_nodes.iter().cloned());
+        self.add_files_that_scripts_name(&mut named);
         ProgramFiles { all: self.with_modules(named, is_output), of_nodes }
     }
 
+    /// Adds the files that the scripts among `named` name, relative to themselves or to the project, such as the program
+    /// that a start script runs, or a file of settings.
+    fn add_files_that_scripts_name(&self, named: &mut BTreeSet<PathBuf>) {
+        let mut open = VecDeque::from_iter(named.iter().cloned());
+        for _ in 0..SCRIPTS_MAX {
+            let Some(script) = open.pop_front() else { return };
+            let Some((text, folder)) = script_text(&script).zip(script.parent()) else { continue };
+            // `$(dirname $0)/server.py` has the word `/server.py`.
+            let names = BTreeSet::from_iter(words(&text));
+            let paths = names.iter().flat_map(|name| {
+                [folder, &self.here].map(|base| base.join(name.trim_start_matches('/')))
+            });
+            let files = paths.filter(|path| path.is_file()).flat_map(|path| path.canonicalize());
+            open.extend(files.filter(|file| named.insert(file.clone())));
+        }
+    }
+
     /// The files among `named`, and for those in the project, the files that they may load: all below a named
-    /// folder, and all with the extension of a named file that lie beside it or further down.
+    /// folder, and all with the extension of a named file that lie beside it or further down. A script outside of the
+    /// project only brings those beside it.
     fn with_modules(
         &self,
         named: BTreeSet<PathBuf>,
@@ -94,8 +116,25 @@ impl Adapter {
         // The files of the kernel have no size.
         let has_content =
             |path: &PathBuf| path.metadata().is_ok_and(|it| it.is_file() && it.len() > 0);
-        below.chain(named.iter().cloned()).filter(has_content).collect()
+        let outside = named.iter().filter(|path| !is_inside(path) && script_text(path).is_some());
+        let beside = outside.filter_map(|it| it.parent().zip(it.extension())).flat_map(
+            |(folder, extension)| {
+                let files = folder.read_dir().into_iter().flatten().flatten().take(ENTRIES_MAX);
+                files
+                    .map(|entry| entry.path())
+                    .filter(move |file| file.extension() == Some(extension))
+            },
+        );
+        below.chain(beside).chain(named.iter().cloned()).filter(has_content).collect()
     }
+}
+
+/// The text of a small file of the user. The tools and settings of the machine are no such files.
+fn script_text(path: &Path) -> Option<String> {
+    let is_of_machine = ["/usr", "/etc", "/bin", "/sbin"].iter().any(|it| path.starts_with(it));
+    let is_small =
+        path.metadata().is_ok_and(|it| it.is_file() && (1..=SCRIPT_BYTES_MAX).contains(&it.len()));
+    (is_small && !is_of_machine).then(|| std::fs::read_to_string(path).ok())?
 }
 
 struct Finder<'a> {

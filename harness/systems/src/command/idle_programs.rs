@@ -41,6 +41,10 @@ impl IdlePrograms {
         }
     }
 
+    pub(super) fn clear(&self) {
+        self.0.lock().clear();
+    }
+
     /// An idle program whose node still answers it. A node that was restarted meanwhile has broken the
     /// connection, and an operation on that connection would end with an unknown outcome.
     pub(super) async fn take(&self, purpose: Purpose, context: &RunContext) -> Option<Program> {

@@ -193,6 +193,12 @@ impl System for ClientPrograms {
     fn abandon_probes(&self) {
         self.status.abandon_requests();
     }
+
+    fn end_client_programs(&self) {
+        self.concurrent.iter().for_each(|programs| programs.end_programs());
+        self.status.end_programs();
+        self.context.idle.clear();
+    }
 }
 
 struct AdaptedClient {

@@ -76,6 +76,11 @@ impl StatusPrograms {
         self.abandoned.lock().extend(programs.extract_if(|_, program| program.try_lock().is_err()));
     }
 
+    pub(super) fn end_programs(&self) {
+        self.programs.lock().clear();
+        self.abandoned.lock().clear();
+    }
+
     pub(super) fn failure(&self) -> Option<String> {
         self.failure.lock().clone()
     }

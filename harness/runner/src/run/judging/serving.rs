@@ -3,9 +3,10 @@
 //! A fault explains the errors until some time after its heal. An election or an overload explains those around it.
 //! A correct "no" is no error, nor is a refusal that may be one, and `client.expected` declares others. Any remaining
 //! error could still be a stale connection, or come from a node that never serves such requests, like a standby. So
-//! only two things are evidence:
+//! only three things are evidence:
 //!
 //! - A node goes back and forth between serving a kind of request and failing it.
+//! - A node refuses a kind of request for seconds, and then serves it again.
 //! - After the last heal, a node fails every read of one key, and serves the reads of others.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,6 +21,7 @@ use report::results::{RunFacts, election_times};
 use report::words;
 use systems::ClientFailure;
 use workloads::checker::{Anomaly, Check, Verdict};
+use workloads::history::effect::{Dependence, well_known_effect};
 use workloads::history::{Event, EventKind};
 
 use crate::failure::{Failure, Signature, identity_of};
@@ -28,8 +30,14 @@ const SECOND: u64 = 1_000_000_000;
 /// Minimum time after a heal in which a fault explains errors. A longer fault explains them for as long again,
 /// because TCP and clients back off.
 const AFTERMATH_MIN: u64 = 2 * SECOND;
-/// Time before and after an election or a slow answer in which that explains errors.
-const DISTURBANCE: u64 = SECOND;
+/// Time before and after an election in which it explains errors.
+const ELECTION_MARGIN: u64 = SECOND;
+/// The same for a slow answer.
+const OVERLOAD_MARGIN: u64 = SECOND / 10;
+/// A node that refuses a kind of request for this long, and this many times, has an outage.
+const OUTAGE: (u64, usize) = (5 * SECOND / 2, 10);
+/// A node may close a connection that was idle for this long.
+const IDLE_MIN: u64 = SECOND / 2;
 /// A successful operation that takes this long shows an overload.
 const SLOW: u64 = SECOND / 2;
 /// Number of relapses in a run that are a violation. Fewer may be stale connections of a pool.
@@ -41,6 +49,7 @@ const EXAMPLES_MAX: usize = 8;
 /// Longest error in a sentence, in characters.
 const ERROR_MAX: usize = 200;
 const RELAPSE: &str = "unexplained-error";
+const LONG_OUTAGE: &str = "unexplained-outage";
 const REFUSED_KEY: &str = "refused-key";
 
 /// What the check reads of a run.
@@ -69,6 +78,7 @@ pub(in crate::run) fn check(input: &Input<'_>) -> Check {
     };
     let calm = Vec::from_iter(operations.iter().filter_map(|it| Some((disturbed.calm(it)?, it))));
     let mut found = relapses(input, &calm, &is_unexplained);
+    found.extend(outages(input, &calm, &is_unexplained));
     found.extend(refused_keys(input, &operations, &is_unexplained));
     let mut seen = BTreeSet::new();
     found.retain(|(operation, ..)| seen.insert(error_of(operation).map(identity_of)));
@@ -134,7 +144,10 @@ fn possible_conflicts(input: &Input<'_>, operations: &[TimedOperation<'_>]) -> B
             let end = change.end().unwrap_or(u64::MAX);
             let overlaps = *time < busy_until
                 || changes.get(position + 1).is_some_and(|next| next.invocation.time < end);
-            let may_have_condition = *f != "write" && !marked.contains(f);
+            // A transfer needs the money, and the other unconditional changes need nothing.
+            let is_unconditional = *f != "transfer"
+                && well_known_effect(f).is_some_and(|(_, needs)| needs == Dependence::None);
+            let may_have_condition = !is_unconditional && !marked.contains(f);
             if change.outcome() == EventKind::Fail && (overlaps || may_have_condition) {
                 conflicts.insert(*index);
             }
@@ -157,8 +170,11 @@ impl Disturbances {
         let succeeded = operations.iter().filter(|it| it.outcome() == EventKind::Ok);
         let slow = succeeded.filter_map(|it| Some(it.start()..it.end()?));
         let slow = slow.filter(|it| it.end.saturating_sub(it.start) >= SLOW);
-        let widened = |it: Range<u64>| it.start.saturating_sub(DISTURBANCE)..it.end + DISTURBANCE;
-        let mut all = Vec::from_iter(of_faults.chain(elections.chain(slow).map(widened)));
+        let widened =
+            |margin| move |it: Range<u64>| it.start.saturating_sub(margin)..it.end + margin;
+        let others =
+            elections.map(widened(ELECTION_MARGIN)).chain(slow.map(widened(OVERLOAD_MARGIN)));
+        let mut all = Vec::from_iter(of_faults.chain(others));
         all.sort_by_key(|it| it.start);
         all.dedup_by(|later, earlier| {
             let overlaps = later.start <= earlier.end;
@@ -185,8 +201,7 @@ fn relapses<'a>(
     calm: &[(usize, &'a TimedOperation<'a>)],
     is_unexplained: &dyn Fn(&TimedOperation<'_>) -> bool,
 ) -> Vec<Found<'a>> {
-    // The processes that have been served, so that their connections are not stale.
-    let mut connected = BTreeSet::new();
+    let stale = stale_connections(calm);
     // For each series that has had a success: its first error since, and when it last failed.
     let mut series = BTreeMap::<_, (Option<&TimedOperation<'_>>, u64)>::new();
     let mut all = Vec::<&TimedOperation<'_>>::new();
@@ -194,11 +209,10 @@ fn relapses<'a>(
         let (node, invocation) = (operation.node(), operation.invocation);
         let name = (period, node, &invocation.f, (input.is_read)(invocation));
         if operation.outcome() == EventKind::Ok {
-            connected.insert((period, node, operation.process));
             let (error, failed_until) = series.entry(name).or_default();
             all.extend(error.take_if(|_| *failed_until <= invocation.time));
         } else if is_unexplained(operation)
-            && connected.contains(&(period, node, operation.process))
+            && !stale.contains(&invocation.index)
             && let Some((error, failed_until)) = series.get_mut(&name)
             && error.is_none()
         {
@@ -215,7 +229,67 @@ fn relapses<'a>(
     all.into_iter().take(count).map(|it| (it, RELAPSE, evidence.clone())).collect()
 }
 
-/// For each key that a node still refuses at the end, the first of those reads.
+/// The indexes of the errors that may come from a connection which the node had closed: those of a process that was
+/// not just served in this calm period, or was idle for longer than any connection to its node is seen to last.
+fn stale_connections(calm: &[(usize, &TimedOperation<'_>)]) -> BTreeSet<u64> {
+    let mut served_at = BTreeMap::new();
+    let mut longest_idle = BTreeMap::new();
+    let mut errors = Vec::new();
+    for &(period, operation) in calm {
+        let connection = (period, operation.node(), operation.process);
+        let idle =
+            served_at.remove(&connection).map(|at| operation.invocation.time.saturating_sub(at));
+        let error = error_of(operation).filter(|error| !refusal::is_correct(error));
+        if error.is_some() {
+            errors.push((operation, idle));
+        } else {
+            served_at.extend(operation.end().map(|end| (connection, end)));
+            let longest = longest_idle.entry(operation.node()).or_insert(IDLE_MIN);
+            *longest = idle.unwrap_or(0).max(*longest);
+        }
+    }
+    errors.retain(|(it, idle)| idle.is_none() || *idle > longest_idle.get(&it.node()).copied());
+    errors.into_iter().map(|(it, _)| it.invocation.index).collect()
+}
+
+/// The first error of each long outage between two successes of the same node and kind of request in one calm period.
+/// Timeouts do not count, because a busy machine causes those.
+fn outages<'a>(
+    input: &Input<'_>,
+    calm: &[(usize, &'a TimedOperation<'a>)],
+    is_unexplained: &dyn Fn(&TimedOperation<'_>) -> bool,
+) -> Vec<Found<'a>> {
+    let mut refusals = BTreeMap::<_, Vec<&TimedOperation<'_>>>::new();
+    let mut all = Vec::new();
+    for &(period, operation) in calm {
+        let invocation = operation.invocation;
+        let name = (period, operation.node(), &invocation.f, (input.is_read)(invocation));
+        if operation.outcome() != EventKind::Ok {
+            let counts = is_prompt(operation) && is_unexplained(operation);
+            refusals.entry(name).and_modify(|all| all.extend(counts.then_some(operation)));
+        } else if let Some(refused) = refusals.insert(name, Vec::new())
+            && let [first, .., last] = refused[..]
+            && let length = last.invocation.time - first.invocation.time
+            && length >= OUTAGE.0
+            && refused.len() >= OUTAGE.1
+        {
+            let evidence = format!(
+                "From A on, its node refused this kind of request for {}, without a fault, an election \
+                 or an overload.",
+                words::duration(length)
+            );
+            all.push((first, LONG_OUTAGE, evidence));
+        }
+    }
+    all
+}
+
+fn is_prompt(operation: &TimedOperation<'_>) -> bool {
+    operation.end().is_some_and(|end| end - operation.invocation.time < SLOW)
+}
+
+/// For each key that a node still refuses at the end, the first of those reads. Timeouts do not count, because a large
+/// value may take too long on a busy machine.
 fn refused_keys<'a>(
     input: &Input<'_>,
     operations: &'a [TimedOperation<'a>],
@@ -232,12 +306,10 @@ fn refused_keys<'a>(
         if key.is_none() || !(input.is_read)(read.invocation) {
             continue;
         }
-        // A large value may take too long on a busy machine.
-        let is_prompt = read.end().is_some_and(|end| end - read.invocation.time < SLOW);
         if read.outcome() == EventKind::Ok {
             served.insert((read.node(), f));
             refusals.remove(&(read.node(), f, key));
-        } else if is_prompt && is_unexplained(read) {
+        } else if is_prompt(read) && is_unexplained(read) {
             refusals.entry((read.node(), f, key)).or_default().push(read);
         }
     }

@@ -27,36 +27,92 @@ const PAUSE: Duration = Duration::from_millis(100);
 
 pub(in crate::run) type States = Vec<(NodeId, ReplicaState)>;
 
-/// Waits, for at most `limit`, until each digest has the position that the most advanced one had at first. Returns a
-/// violation if one stays behind. The recovery has already waited for the positions that a protocol tells.
-pub(in crate::run) async fn await_digests(
+/// Like [`check`], for nodes that tell digests. Waits, for at most `limit`, until each node has reached the position that
+/// the most advanced one had at first, and has told a position that another node has told too. The recovery has already
+/// waited for the positions that a protocol tells.
+pub(in crate::run) async fn check_digests(
     system: &dyn System,
     nodes: &BTreeMap<NodeId, SocketAddr>,
     limit: Duration,
     stop: &Stop,
-) -> Option<Check> {
+) -> Check {
+    if let Some(of_members) = super::member_lists::compare(system, nodes).await {
+        return of_members;
+    }
     let began = Instant::now();
-    let mut states = read(system, nodes).await;
-    let digests = states.iter().filter(|(_, state)| state.is_digest());
-    let (ahead, goal) = digests.map(|(node, it)| (*node, it.revision)).max_by_key(|it| it.1)?;
-    let outcome = loop {
-        let Some((node, state)) = states.iter().find(|(_, state)| state.revision < goal) else {
-            break None;
+    let mut digests = Digests::default();
+    let mut check = loop {
+        digests.add(read(system, nodes).await);
+        let (check, may_catch_up) = digests.judge(nodes.keys().copied());
+        let is_over = match may_catch_up {
+            true => overtime::is_over(began, limit),
+            false => check.verdict != Verdict::Unknown || began.elapsed() >= RETRY_TIME.min(limit),
         };
-        let position = state.revision;
-        let summary = format!("{node} stays at position {position}, but {ahead} was at {goal}");
-        if stop.is_requested() {
-            break Some(Check::new(NAME, Verdict::Unknown, summary));
-        } else if overtime::is_over(began, limit) {
-            break Some(Check::new(NAME, Verdict::Invalid, format!("{summary} {limit:?} before")));
+        if is_over {
+            break check;
+        } else if stop.is_requested() {
+            break Check { verdict: Verdict::Unknown, ..check };
         }
         sleep(PAUSE).await;
-        // A node that no longer answers keeps its last position.
-        let later = read(system, nodes).await;
-        states = BTreeMap::from_iter(states.into_iter().chain(later)).into_iter().collect();
     };
     overtime::end();
-    outcome
+    if check.verdict == Verdict::Unknown {
+        check.reason = system.replica_failure();
+    }
+    check
+}
+
+/// The digests that the nodes have told.
+#[derive(Default)]
+struct Digests {
+    by_position: BTreeMap<u64, States>,
+    latest: BTreeMap<NodeId, u64>,
+    /// The most advanced node of the first answers, and its position.
+    goal: Option<(NodeId, u64)>,
+}
+
+impl Digests {
+    fn add(&mut self, states: States) {
+        let positions = states.iter().map(|(node, state)| (*node, state.revision));
+        self.goal = self.goal.or(positions.clone().max_by_key(|it| it.1));
+        self.latest.extend(positions);
+        for (node, state) in states {
+            let same = self.by_position.entry(state.revision).or_default();
+            same.retain(|(other, _)| *other != node);
+            same.push((node, state));
+        }
+    }
+
+    /// The check by the digests so far, and whether it is only invalid because a node has not caught up yet.
+    fn judge(&self, mut nodes: impl Iterator<Item = NodeId>) -> (Check, bool) {
+        let compared = self.by_position.values().rev().filter_map(compare);
+        let worst = compared.min_by_key(|check| check.verdict != Verdict::Invalid);
+        let unknown = |summary: String| (Check::new(NAME, Verdict::Unknown, summary), false);
+        let Some((ahead, goal)) = self.goal else {
+            return unknown("no node told its digest".into());
+        };
+        let is_compared = |node: &NodeId| {
+            let mut shared = self.by_position.range(goal..).filter(|(_, all)| all.len() > 1);
+            shared.any(|(_, all)| all.iter().any(|(it, _)| it == node))
+        };
+        let behind = self.latest.iter().find(|(_, position)| **position < goal);
+        match (worst, behind, nodes.find(|node| !is_compared(node))) {
+            (Some(differ), ..) if differ.verdict == Verdict::Invalid => (differ, false),
+            (_, Some((node, position)), _) => {
+                let summary =
+                    format!("{node} stays at position {position}, but {ahead} had reached {goal}");
+                (Check::new(NAME, Verdict::Invalid, summary), true)
+            }
+            _ if goal == 0 => {
+                unknown("every digest is at position 0, so it covers no write".into())
+            }
+            (Some(equal), None, None) => (equal, false),
+            (.., node) => unknown(format!(
+                "{} told no digest at the position of another node",
+                node.unwrap_or(ahead)
+            )),
+        }
+    }
 }
 
 /// Compares the states of the nodes.
@@ -209,6 +265,23 @@ mod tests {
         assert_eq!(verdict(&[(4, "old"), (5, "a")]), None);
         let missing = compare(&states(&[(5, "a"), (5, "")])).unwrap().summary;
         assert!(missing.ends_with("on n1, and is missing on n2"), "{missing}");
+    }
+
+    #[test]
+    fn each_digest_must_catch_up_and_meet_another_one() {
+        let verdict = |rounds: &[&[(u64, &str)]]| {
+            let mut digests = Digests::default();
+            rounds.iter().for_each(|round| digests.add(states(round)));
+            let (check, may_catch_up) = digests.judge((1..=2).map(NodeId));
+            (check.verdict, may_catch_up)
+        };
+        let lagging: &[(u64, &str)] = &[(5, "a"), (4, "old")];
+        assert_eq!(verdict(&[lagging]), (Verdict::Invalid, true));
+        assert_eq!(verdict(&[lagging, &[(6, "b"), (5, "a")]]), (Verdict::Valid, false));
+        assert_eq!(verdict(&[lagging, &[(6, "b"), (5, "c")]]), (Verdict::Invalid, false));
+        for unproved in [&[(5, "a")][..], &[(0, "a"), (0, "a")], &[]] {
+            assert_eq!(verdict(&[unproved]), (Verdict::Unknown, false), "{unproved:?}");
+        }
     }
 
     #[test]

@@ -1,13 +1,8 @@
 //! The last phase of a run: the checks that need its running nodes, and the breaking of a negative control.
 
-use std::collections::BTreeMap;
-use std::net::SocketAddr;
-
 use nemesis::record::FaultRecord;
-use platform::NodeId;
 use report::checklist::{CLIENTS, CLUSTER, ENDS, REPLICAS, SERVING, TERMS};
 use report::results::RunFacts;
-use systems::System;
 use workloads::checker::Check;
 use workloads::history::Event;
 
@@ -21,7 +16,6 @@ use crate::run::judging::serving;
 use crate::run::nodes::cluster::Timeline;
 use crate::run::nodes::replicas;
 use crate::run::prepare::resolved::ResolvedRun;
-use crate::run::process::stop::Stop;
 use crate::run::watchers::replica_watch::ReplicaWatch;
 
 /// What the earlier phases have left for the checks.
@@ -75,7 +69,11 @@ pub(super) async fn check_nodes(mut run: Running<'_>, earlier: Earlier<'_>) -> C
         checks.insert(0, results);
     }
     let mut replicas = match checklist.has(REPLICAS) && rest == Rest::All {
-        true => Some(compare_replicas(system, options, &run.addresses, &run.stop).await),
+        true if options.adapter_file().has_digest() => {
+            let limit = options.recovery_limit();
+            Some(replicas::check_digests(system, &run.addresses, limit, &run.stop).await)
+        }
+        true => Some(replicas::check(system, &run.addresses).await),
         false => None,
     };
     if let Some(compared) = compared {
@@ -112,21 +110,6 @@ fn check_serving(
     let is_read = &|it: &Event| effects.iter().any(|effects| effects.only_reads(&it.f, &it.value));
     let is_declared = &|error: &str| adapter_file.expects_error(error);
     serving::check(&serving::Input { events, faults, facts, is_read, is_declared })
-}
-
-async fn compare_replicas(
-    system: &dyn System,
-    options: &ResolvedRun,
-    nodes: &BTreeMap<NodeId, SocketAddr>,
-    stop: &Stop,
-) -> Check {
-    if options.adapter_file().has_digest()
-        && let Some(behind) =
-            replicas::await_digests(system, nodes, options.recovery_limit(), stop).await
-    {
-        return behind;
-    }
-    replicas::check(system, nodes).await
 }
 
 /// The checks of the sampled roles and of the logs.

@@ -1,7 +1,7 @@
 //! Finds the faults that met no operation, and the custom faults whose effect nobody saw. They test nothing, and so
 //! do not count. Pure.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use nemesis::fault::fault_kind;
@@ -11,6 +11,8 @@ use record::refusal;
 use report::operations::{TimedOperation, pair_events};
 use report::words;
 use workloads::history::{Event, EventKind};
+
+use crate::failure::without_numbers;
 
 /// A shorter fault counts only if an operation began under it, or if it ended processes.
 const LENGTH_MIN: Duration = Duration::from_millis(100);
@@ -70,7 +72,7 @@ pub(in crate::run) fn untested(
         .collect()
 }
 
-/// Whether some node answered worse under `fault` alone than before the first fault: with errors where it had served,
+/// Whether some node answered worse under `fault` alone than before the first fault: with a new kind of error,
 /// or mostly much slower than it ever was.
 fn was_seen_by_clients(fault: &FaultRecord, all: &[FaultRecord], events: &[Event]) -> bool {
     let overlaps = |operation: &TimedOperation<'_>, fault: &FaultRecord| {
@@ -97,8 +99,10 @@ fn was_seen_by_clients(fault: &FaultRecord, all: &[FaultRecord], events: &[Event
     }
     series.values().any(|[before, during]| {
         let Some(usual) = before.iter().map(latency).max() else { return false };
+        let error = |it: &TimedOperation<'_>| it.completion?.error.as_deref().map(without_numbers);
+        let usual_errors = BTreeSet::from_iter(before.iter().copied().filter(has_error).map(error));
         let limit = usual.saturating_mul(2).max(usual + SLOWDOWN_MIN);
-        during.iter().any(has_error) && !before.iter().all(has_error)
+        during.iter().filter(|it| has_error(it)).any(|it| !usual_errors.contains(&error(it)))
             || during.iter().filter(|it| latency(it) > limit).count() * 2 > during.len()
     })
 }

@@ -49,9 +49,11 @@ impl ResolvedRun {
     }
 
     /// Whether a node must end on the SIGTERM at the end of the run. The first process of a container usually ignores
-    /// the signal, and several built-in systems wait for their peers, which stop at the same time.
+    /// the signal. A node may also wait for the connections of a built-in protocol, which stay open.
     pub(in crate::run) fn judges_final_stop(&self) -> bool {
-        self.spec.control.is_none() && self.adapter.as_ref().is_some_and(|it| !it.has_node_image())
+        self.spec.control.is_none()
+            && self.traits().has_client_programs
+            && !self.adapter_file().has_node_image()
     }
 
     fn required_checks(&self) -> Vec<String> {

@@ -74,8 +74,10 @@ fn errors_that_come_and_go_are_a_violation_unless_something_explains_them() {
 }
 
 #[test]
-fn one_outage_and_a_node_that_never_serves_are_no_violation() {
-    assert_eq!(anomalies(&[], |number| (10..60).contains(&number).then_some("busy")), [""; 0]);
+fn an_outage_is_a_violation_if_it_is_long_and_the_node_serves_before_and_after_it() {
+    let outage = |numbers: Range<u64>| anomalies(&[], |it| numbers.contains(&it).then_some("busy"));
+    assert_eq!(outage(10..60), [LONG_OUTAGE]);
+    assert_eq!([outage(10..30), outage(0..60)], [[""; 0]; 2]);
     assert_eq!(anomalies(&[], |_| Some("not the leader")), [""; 0]);
 }
 
@@ -93,7 +95,7 @@ fn a_key_that_a_node_still_refuses_at_the_end_is_a_violation() {
 fn a_refused_cas_is_an_error_only_if_its_client_marks_a_correct_no() {
     let plain = |number: u64| number.is_multiple_of(5).then_some("mismatch");
     assert_eq!(anomalies_of("cas", &[], plain), [""; 0]);
-    assert_eq!(anomalies_of("write", &[], plain), [RELAPSE]);
+    assert_eq!(anomalies_of("add", &[], plain), [RELAPSE]);
     let marking = |number| plain(number).or((number == 1).then_some(refusal::OTHER_VALUE));
     assert_eq!(anomalies_of("cas", &[], marking), [RELAPSE]);
 }
