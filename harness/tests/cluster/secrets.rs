@@ -108,7 +108,7 @@ test -z "$(secrets configured/n/*/findings)"
 test "$(secrets files)" = "$(echo "$all" | sed 's/ note//')"
 
 # A continued search and a second report leave edited files alone.
-search=$(echo runner/breakwater-results-*/all/hunt/* | cut -d' ' -f1)
+search=$(dirname runner/breakwater-results-*/all/hunt/*/findings/1.md | head -n 1); search=${search%/*}
 run=$(dirname "$(find "$search" -name report.html | head -n 1)")
 edited="$search/findings/1.md $search/findings/1.toml $run/report.html"
 for file in $edited; do echo '# made-up-note' >>"$file"; done
