@@ -183,6 +183,13 @@ fn parse(name: &str, path: &str, text: &str) -> Result<Suite, DefinitionError> {
             "matrix: expected 1 to a maximum of {CASES_MAX} cases, got {count}"
         )));
     }
+    if let Some(position) = file.matrix.iter().position(|it| size(it) == 0) {
+        return Err(malformed(format!(
+            "matrix number {} has no case, because one of its lists is empty; delete it, or write \
+             `options = [{{}}]` for a case without options",
+            position + 1
+        )));
+    }
     let runs: usize = file.matrix.iter().map(|it| size(it) * it.seeds as usize).sum();
     if runs > RUNS_MAX {
         return Err(malformed(format!(
@@ -190,7 +197,7 @@ fn parse(name: &str, path: &str, text: &str) -> Result<Suite, DefinitionError> {
         )));
     }
     let (mut cases, mut ids) = (Vec::new(), BTreeSet::new());
-    for matrix in file.matrix.iter().filter(|it| size(it) > 0) {
+    for matrix in &file.matrix {
         for workload in &matrix.workloads {
             for faults in &matrix.faults {
                 for own in &matrix.options {

@@ -18,6 +18,8 @@ const ENTRIES_MAX: usize = 20_000;
 /// Maximum number of files that are searched for the names of further files, and their maximum size.
 const SCRIPTS_MAX: usize = 200;
 const SCRIPT_BYTES_MAX: u64 = 256 << 10;
+/// Maximum number of folders that one script may enter.
+const FOLDERS_MAX: usize = 8;
 /// The folders of the distribution's tools. Such a tool counts only where a command begins with it, because the
 /// machines of one CI system differ in them.
 const OF_DISTRIBUTION: [&str; 4] = ["/bin", "/sbin", "/usr/bin", "/usr/sbin"];
@@ -81,9 +83,15 @@ impl Adapter {
             let Some((text, folder)) = script_text(&script).zip(script.parent()) else { continue };
             // `$(dirname $0)/server.py` has the word `/server.py`.
             let names = BTreeSet::from_iter(words(&text));
-            let paths = names.iter().flat_map(|name| {
-                [folder, &self.here].map(|base| base.join(name.trim_start_matches('/')))
-            });
+            // A script may enter a folder that it names.
+            let entered = names.iter().flat_map(|name| folder.join(name).canonicalize());
+            let entered = entered.filter(|it| it.starts_with(folder) && it.is_dir());
+            let bases = BTreeSet::from_iter(
+                entered.take(FOLDERS_MAX).chain([folder.to_owned(), self.here.clone()]),
+            );
+            let paths = names
+                .iter()
+                .flat_map(|name| bases.iter().map(|base| base.join(name.trim_start_matches('/'))));
             let files = paths.filter(|path| path.is_file()).flat_map(|path| path.canonicalize());
             open.extend(files.filter(|file| named.insert(file.clone())));
         }
@@ -102,7 +110,15 @@ impl Adapter {
         let is_inside = |path: &&PathBuf| {
             project.as_ref().is_some_and(|project| path.starts_with(project) && *path != project)
         };
-        for path in named.iter().filter(is_inside) {
+        // An adapter file in `tests/` may name `../src`.
+        let is_folder_nearby = |path: &&PathBuf| {
+            let parent =
+                project.as_ref().and_then(|it| it.parent()).filter(|it| it.parent().is_some());
+            path.is_dir()
+                && parent.is_some_and(|parent| path.starts_with(parent))
+                && project.as_ref().is_some_and(|project| !project.starts_with(path))
+        };
+        for path in named.iter().filter(|path| is_inside(path) || is_folder_nearby(path)) {
             match path.parent().zip(path.extension()) {
                 _ if path.is_dir() => folders.insert((path, None)),
                 Some((folder, extension)) => folders.insert((folder, Some(extension))),

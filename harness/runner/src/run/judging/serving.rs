@@ -3,10 +3,11 @@
 //! A fault explains the errors until some time after its heal. An election or an overload explains those around it.
 //! A correct "no" is no error, nor is a refusal that may be one, and `client.expected` declares others. Any remaining
 //! error could still be a stale connection, or come from a node that never serves such requests, like a standby. So
-//! only three things are evidence:
+//! only four things are evidence:
 //!
 //! - A node goes back and forth between serving a kind of request and failing it.
 //! - A node refuses a kind of request for seconds, and then serves it again.
+//! - The whole cluster stops serving a kind of request for longer, also by not answering.
 //! - After the last heal, a node fails every read of one key, and serves the reads of others.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,7 +22,7 @@ use report::results::{RunFacts, election_times};
 use report::words;
 use systems::ClientFailure;
 use workloads::checker::{Anomaly, Check, Verdict};
-use workloads::history::effect::{Dependence, well_known_effect};
+use workloads::history::effect::{Dependence, continues_session, well_known_effect};
 use workloads::history::{Event, EventKind};
 
 use crate::failure::{Failure, Signature, identity_of};
@@ -36,11 +37,17 @@ const ELECTION_MARGIN: u64 = SECOND;
 const OVERLOAD_MARGIN: u64 = SECOND / 10;
 /// A node that refuses a kind of request for this long, and this many times, has an outage.
 const OUTAGE: (u64, usize) = (5 * SECOND / 2, 10);
+/// The same for a cluster whose requests may also time out, in a simulated and in a real run. A busy machine can stall
+/// a real run for seconds.
+const STALL_SIMULATED: (u64, usize) = (4 * SECOND, 5);
+const STALL_REAL: (u64, usize) = (15 * SECOND, 5);
 /// A node may close a connection that was idle for this long.
 const IDLE_MIN: u64 = SECOND / 2;
 /// A successful operation that takes this long shows an overload.
 const SLOW: u64 = SECOND / 2;
-/// Number of relapses in a run that are a violation. Fewer may be stale connections of a pool.
+/// Relapses within this time count once.
+const BURST: u64 = SECOND / 5;
+/// Number of relapses in one calm period that are a violation. Fewer may be stale connections of a pool.
 const RELAPSES_MIN: usize = 4;
 /// Number of failed reads of one key that are a violation.
 const REFUSALS_MIN: usize = 3;
@@ -57,6 +64,7 @@ pub(in crate::run) struct Input<'a> {
     pub(in crate::run) events: &'a [Event],
     pub(in crate::run) faults: &'a [FaultRecord],
     pub(in crate::run) facts: &'a RunFacts,
+    pub(in crate::run) is_simulated: bool,
     /// Whether an invocation only reads.
     pub(in crate::run) is_read: &'a dyn Fn(&Event) -> bool,
     /// Whether the adapter file declares an error.
@@ -79,6 +87,10 @@ pub(in crate::run) fn check(input: &Input<'_>) -> Check {
     let calm = Vec::from_iter(operations.iter().filter_map(|it| Some((disturbed.calm(it)?, it))));
     let mut found = relapses(input, &calm, &is_unexplained);
     found.extend(outages(input, &calm, &is_unexplained));
+    // A cluster that has not recovered is a failure of its own.
+    if input.facts.recovery.is_some() {
+        found.extend(stalls(input, &calm, &is_unexplained));
+    }
     found.extend(refused_keys(input, &operations, &is_unexplained));
     let mut seen = BTreeSet::new();
     found.retain(|(operation, ..)| seen.insert(error_of(operation).map(identity_of)));
@@ -204,13 +216,16 @@ fn relapses<'a>(
     let stale = stale_connections(calm);
     // For each series that has had a success: its first error since, and when it last failed.
     let mut series = BTreeMap::<_, (Option<&TimedOperation<'_>>, u64)>::new();
-    let mut all = Vec::<&TimedOperation<'_>>::new();
+    let mut by_period = BTreeMap::<usize, Vec<&TimedOperation<'_>>>::new();
     for &(period, operation) in calm {
         let (node, invocation) = (operation.node(), operation.invocation);
         let name = (period, node, &invocation.f, (input.is_read)(invocation));
         if operation.outcome() == EventKind::Ok {
             let (error, failed_until) = series.entry(name).or_default();
-            all.extend(error.take_if(|_| *failed_until <= invocation.time));
+            by_period
+                .entry(period)
+                .or_default()
+                .extend(error.take_if(|_| *failed_until <= invocation.time));
         } else if is_unexplained(operation)
             && !stale.contains(&invocation.index)
             && let Some((error, failed_until)) = series.get_mut(&name)
@@ -219,14 +234,19 @@ fn relapses<'a>(
             (*error, *failed_until) = (Some(operation), operation.end().unwrap_or(u64::MAX));
         }
     }
-    let evidence = format!(
-        "A failed between two successes of its kind on its node. That happened {} without a fault, an \
-         election or an overload.",
-        words::format_count(all.len() as u64, "time")
-    );
-    all.sort_by_key(|it| it.end());
-    let count = if all.len() < RELAPSES_MIN { 0 } else { all.len() };
-    all.into_iter().take(count).map(|it| (it, RELAPSE, evidence.clone())).collect()
+    let found = |mut all: Vec<&'a TimedOperation<'a>>| {
+        all.sort_by_key(|it| it.invocation.time);
+        // A node that drops all connections at once fails several kinds of request.
+        all.dedup_by(|later, earlier| later.invocation.time - earlier.invocation.time < BURST);
+        let evidence = format!(
+            "A failed between two successes of its kind on its node. That happened {} in a time without \
+             a fault, an election or an overload.",
+            words::format_count(all.len() as u64, "time")
+        );
+        let count = if all.len() < RELAPSES_MIN { 0 } else { all.len() };
+        all.into_iter().take(count).map(move |it| (it, RELAPSE, evidence.clone()))
+    };
+    by_period.into_values().flat_map(found).collect()
 }
 
 /// The indexes of the errors that may come from a connection which the node had closed: those of a process that was
@@ -267,21 +287,50 @@ fn outages<'a>(
         if operation.outcome() != EventKind::Ok {
             let counts = is_prompt(operation) && is_unexplained(operation);
             refusals.entry(name).and_modify(|all| all.extend(counts.then_some(operation)));
-        } else if let Some(refused) = refusals.insert(name, Vec::new())
-            && let [first, .., last] = refused[..]
-            && let length = last.invocation.time - first.invocation.time
-            && length >= OUTAGE.0
-            && refused.len() >= OUTAGE.1
-        {
-            let evidence = format!(
-                "From A on, its node refused this kind of request for {}, without a fault, an election \
-                 or an overload.",
-                words::duration(length)
-            );
-            all.push((first, LONG_OUTAGE, evidence));
+        } else if let Some(refused) = refusals.insert(name, Vec::new()) {
+            all.extend(as_outage(&refused, OUTAGE, "its node refused"));
         }
     }
     all
+}
+
+/// The first error of each long time after a success in which no node served a kind of request. Requests that may wait
+/// for another client, like that for a lock, do not count.
+fn stalls<'a>(
+    input: &Input<'_>,
+    calm: &[(usize, &'a TimedOperation<'a>)],
+    is_unexplained: &dyn Fn(&TimedOperation<'_>) -> bool,
+) -> Vec<Found<'a>> {
+    let mut open = BTreeMap::<_, Vec<&TimedOperation<'_>>>::new();
+    let mut ended = Vec::new();
+    for &(period, operation) in calm.iter().filter(|it| !continues_session(&it.1.invocation.f)) {
+        let name = (period, &operation.invocation.f, (input.is_read)(operation.invocation));
+        if error_of(operation).is_none_or(refusal::is_correct) {
+            ended.extend(open.insert(name, Vec::new()).filter(|errors| !errors.is_empty()));
+        } else if is_unexplained(operation) {
+            open.entry(name).and_modify(|errors| errors.push(operation));
+        }
+    }
+    let least = if input.is_simulated { STALL_SIMULATED } else { STALL_REAL };
+    let all = ended.into_iter().chain(open.into_values());
+    all.filter_map(|errors| as_outage(&errors, least, "no node served")).collect()
+}
+
+/// The first of these `errors`, if they last for the time and reach the number in `least`. `deed` describes them.
+fn as_outage<'a>(
+    errors: &[&'a TimedOperation<'a>],
+    least: (u64, usize),
+    deed: &str,
+) -> Option<Found<'a>> {
+    let (first, last) = errors.first().zip(errors.last())?;
+    let length = last.invocation.time - first.invocation.time;
+    (length >= least.0 && errors.len() >= least.1).then(|| {
+        let evidence = format!(
+            "From A on, {deed} this kind of request for {}, without a fault, an election or an overload.",
+            words::duration(length)
+        );
+        (*first, LONG_OUTAGE, evidence)
+    })
 }
 
 fn is_prompt(operation: &TimedOperation<'_>) -> bool {
@@ -299,7 +348,7 @@ fn refused_keys<'a>(
     else {
         return Vec::new();
     };
-    let mut served = BTreeSet::new();
+    let mut last_served = BTreeMap::new();
     let mut refusals = BTreeMap::<_, Vec<&TimedOperation<'_>>>::new();
     for read in operations.iter().filter(|it| it.invocation.time >= recovered) {
         let Event { f, key, .. } = read.invocation;
@@ -307,13 +356,16 @@ fn refused_keys<'a>(
             continue;
         }
         if read.outcome() == EventKind::Ok {
-            served.insert((read.node(), f));
+            last_served.insert((read.node(), f), read.invocation.time);
             refusals.remove(&(read.node(), f, key));
         } else if is_prompt(read) && is_unexplained(read) {
             refusals.entry((read.node(), f, key)).or_default().push(read);
         }
     }
-    refusals.retain(|(node, f, _), all| all.len() >= REFUSALS_MIN && served.contains(&(*node, *f)));
+    // A leader that has stepped down refuses every key.
+    refusals.retain(|(node, f, _), all| {
+        all.len() >= REFUSALS_MIN && last_served.get(&(*node, *f)).copied() > all[0].end()
+    });
     let found = |all: Vec<&'a TimedOperation<'a>>| {
         let evidence = format!(
             "After the recovery, the node of A served reads of other keys, but failed the last {} of \

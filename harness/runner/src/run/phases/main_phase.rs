@@ -71,10 +71,12 @@ pub(super) async fn heal(
     }
     run.system.end_load();
     let delay = faults.episodes.as_ref().map_or(Duration::ZERO, EpisodeWatch::delay);
+    let adapter_file = options.adapter_file();
     let mut untested = untested_faults::untested(
         &run.dispatched.faults,
         &test_commands::without_idle_waits(run.dispatcher.events(), options),
         options.spec.time_limit + delay,
+        &|error| adapter_file.expects_error(error),
     );
     if options.spec.episodes {
         untested.iter_mut().for_each(|fault| fault.parameters[OPTIONAL] = true.into());

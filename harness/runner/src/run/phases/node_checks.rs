@@ -3,6 +3,7 @@
 use nemesis::record::FaultRecord;
 use report::checklist::{CLIENTS, CLUSTER, ENDS, REPLICAS, SERVING, TERMS};
 use report::results::RunFacts;
+use systems::setup::processes::is_refusal_of_sessions;
 use workloads::checker::Check;
 use workloads::history::Event;
 
@@ -108,8 +109,10 @@ fn check_serving(
     let effects =
         Vec::from_iter(options.parts.iter().map(|part| adapter_file.effects(part.workload.name)));
     let is_read = &|it: &Event| effects.iter().any(|effects| effects.only_reads(&it.f, &it.value));
-    let is_declared = &|error: &str| adapter_file.expects_error(error);
-    serving::check(&serving::Input { events, faults, facts, is_read, is_declared })
+    let is_declared =
+        &|error: &str| adapter_file.expects_error(error) || is_refusal_of_sessions(error);
+    let is_simulated = options.spec.is_simulated();
+    serving::check(&serving::Input { events, faults, facts, is_simulated, is_read, is_declared })
 }
 
 /// The checks of the sampled roles and of the logs.

@@ -25,11 +25,12 @@ const SLOWDOWN_MIN: u64 = 5_000_000;
 const NO_EFFECT: &str = "clients saw no errors or slower answers; if the fault works, give its [[fault]] a \
                          command that succeeds only while it acts: `probe = [...]`";
 
-/// New records for these faults, with the outcome `indeterminate`.
+/// New records for these faults, with the outcome `indeterminate`. `is_declared` knows the errors of a healthy system.
 pub(in crate::run) fn untested(
     faults: &[FaultRecord],
     events: &[Event],
     time_limit: Duration,
+    is_declared: &dyn Fn(&str) -> bool,
 ) -> Vec<FaultRecord> {
     let times = |is_invocation: bool| -> Vec<u64> {
         let chosen =
@@ -45,7 +46,9 @@ pub(in crate::run) fn untested(
         if Duration::from_nanos(start) >= time_limit {
             return Some("it began after the time limit".to_owned());
         }
-        if fault.parameters[WITHOUT_PROBE] == true && !was_seen_by_clients(fault, faults, events) {
+        if fault.parameters[WITHOUT_PROBE] == true
+            && !was_seen_by_clients(fault, faults, events, is_declared)
+        {
             return Some(NO_EFFECT.to_owned());
         }
         let has_crashed = fault_kind(&fault.kind).is_ok_and(|kind| kind.forgets);
@@ -74,14 +77,20 @@ pub(in crate::run) fn untested(
 
 /// Whether some node answered worse under `fault` alone than before the first fault: with a new kind of error,
 /// or mostly much slower than it ever was.
-fn was_seen_by_clients(fault: &FaultRecord, all: &[FaultRecord], events: &[Event]) -> bool {
+fn was_seen_by_clients(
+    fault: &FaultRecord,
+    all: &[FaultRecord],
+    events: &[Event],
+    is_declared: &dyn Fn(&str) -> bool,
+) -> bool {
     let overlaps = |operation: &TimedOperation<'_>, fault: &FaultRecord| {
         fault.had_begun_by(operation.end().unwrap_or(u64::MAX))
             && fault.healed_time.is_none_or(|end| operation.invocation.time < end)
     };
     let has_error = |operation: &&TimedOperation<'_>| {
         let error = operation.completion.and_then(|it| it.error.as_deref());
-        operation.outcome() != EventKind::Ok && !error.is_some_and(refusal::is_correct)
+        operation.outcome() != EventKind::Ok
+            && !error.is_some_and(|it| refusal::is_correct(it) || is_declared(it))
     };
     let latency = |it: &&TimedOperation<'_>| it.end().unwrap_or(u64::MAX) - it.invocation.time;
     let injected = || all.iter().filter(|it| it.was_injected());
@@ -125,7 +134,8 @@ mod tests {
                 parameters: serde_json::json!({ WITHOUT_PROBE: !has_probe }),
                 ..fixtures::fault("command", FaultOutcome::Installed)
             };
-            untested(&[fault], &fixtures::history(&[before, during]), Duration::MAX).is_empty()
+            untested(&[fault], &fixtures::history(&[before, during]), Duration::MAX, &|_| false)
+                .is_empty()
         };
         assert!(!counts(3, EventKind::Ok, false));
         assert!(counts(3, EventKind::Ok, true));
@@ -145,7 +155,7 @@ mod tests {
                 healed_time: Some(end),
                 ..fixtures::fault("pause", FaultOutcome::Installed)
             };
-            untested(&[fault], &events, Duration::from_secs(6)).pop()?.reason
+            untested(&[fault], &events, Duration::from_secs(6), &|_| false).pop()?.reason
         };
         assert_eq!(reason(3999 * MS, 4001 * MS), None);
         assert_eq!(reason(5000 * MS, 5500 * MS), None);

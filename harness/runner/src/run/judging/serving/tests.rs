@@ -36,7 +36,14 @@ fn anomalies_of(
     let facts =
         &RunFacts { final_heal: Some(8 * SECOND), recovery: Some(0), ..RunFacts::default() };
     let is_declared = &|error: &str| error == "moved";
-    let check = check(&Input { events, faults, facts, is_read: &|_| f == "read", is_declared });
+    let check = check(&Input {
+        events,
+        faults,
+        facts,
+        is_simulated: true,
+        is_read: &|_| f == "read",
+        is_declared,
+    });
     assert_eq!(check.verdict == Verdict::Valid, check.anomalies.is_empty());
     let failures = failures(&check, events);
     assert!(failures.iter().all(|it| it.signature.message.is_some()), "{failures:?}");
@@ -74,9 +81,9 @@ fn errors_that_come_and_go_are_a_violation_unless_something_explains_them() {
 }
 
 #[test]
-fn an_outage_is_a_violation_if_it_is_long_and_the_node_serves_before_and_after_it() {
+fn an_outage_is_a_violation_if_it_is_long_and_follows_a_success() {
     let outage = |numbers: Range<u64>| anomalies(&[], |it| numbers.contains(&it).then_some("busy"));
-    assert_eq!(outage(10..60), [LONG_OUTAGE]);
+    assert_eq!([outage(10..40), outage(50..100)], [[LONG_OUTAGE]; 2]);
     assert_eq!([outage(10..30), outage(0..60)], [[""; 0]; 2]);
     assert_eq!(anomalies(&[], |_| Some("not the leader")), [""; 0]);
 }
@@ -89,6 +96,7 @@ fn a_key_that_a_node_still_refuses_at_the_end_is_a_violation() {
     };
     assert_eq!(refused(80..100), [REFUSED_KEY]);
     assert_eq!(refused(80..95), [""; 0]);
+    assert_eq!(anomalies(&[], |number| (number > 84).then_some("not the leader")), [""; 0]);
 }
 
 #[test]
