@@ -348,9 +348,10 @@ fn refused_keys<'a>(
     else {
         return Vec::new();
     };
+    let last_heal = input.faults.iter().filter_map(|it| it.healed_time).max().unwrap_or(0);
     let mut last_served = BTreeMap::new();
     let mut refusals = BTreeMap::<_, Vec<&TimedOperation<'_>>>::new();
-    for read in operations.iter().filter(|it| it.invocation.time >= recovered) {
+    for read in operations.iter().filter(|it| it.invocation.time >= last_heal.min(recovered)) {
         let Event { f, key, .. } = read.invocation;
         if key.is_none() || !(input.is_read)(read.invocation) {
             continue;
@@ -364,11 +365,12 @@ fn refused_keys<'a>(
     }
     // A leader that has stepped down refuses every key.
     refusals.retain(|(node, f, _), all| {
-        all.len() >= REFUSALS_MIN && last_served.get(&(*node, *f)).copied() > all[0].end()
+        all.iter().filter(|it| it.invocation.time >= recovered).count() >= REFUSALS_MIN
+            && last_served.get(&(*node, *f)).copied() > all[0].end()
     });
     let found = |all: Vec<&'a TimedOperation<'a>>| {
         let evidence = format!(
-            "After the recovery, the node of A served reads of other keys, but failed the last {} of \
+            "After the last fault, the node of A served reads of other keys, but failed the last {} of \
              this key.",
             words::format_count(all.len() as u64, "read")
         );

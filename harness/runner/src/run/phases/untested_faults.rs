@@ -22,6 +22,8 @@ const AFTER_RESTART: u64 = 1_000_000_000;
 
 /// Nanoseconds by which a fault must at least slow the answers of a node, beside doubling their latency.
 const SLOWDOWN_MIN: u64 = 5_000_000;
+/// Nanoseconds after the heal of another fault in which errors may still be that fault's.
+const AFTERMATH: u64 = 2_000_000_000;
 const NO_EFFECT: &str = "clients saw no errors or slower answers; if the fault works, give its [[fault]] a \
                          command that succeeds only while it acts: `probe = [...]`";
 
@@ -83,9 +85,9 @@ fn was_seen_by_clients(
     events: &[Event],
     is_declared: &dyn Fn(&str) -> bool,
 ) -> bool {
-    let overlaps = |operation: &TimedOperation<'_>, fault: &FaultRecord| {
+    let overlaps = |operation: &TimedOperation<'_>, fault: &FaultRecord, margin: u64| {
         fault.had_begun_by(operation.end().unwrap_or(u64::MAX))
-            && fault.healed_time.is_none_or(|end| operation.invocation.time < end)
+            && fault.healed_time.is_none_or(|end| operation.invocation.time < end + margin)
     };
     let has_error = |operation: &&TimedOperation<'_>| {
         let error = operation.completion.and_then(|it| it.error.as_deref());
@@ -99,10 +101,10 @@ fn was_seen_by_clients(
     for operation in operations.iter().filter(|it| it.completion.is_some()) {
         let [before, during] =
             series.entry((operation.node(), &operation.invocation.f)).or_default();
-        let mut met = injected().filter(|it| overlaps(operation, it));
+        let mut met = injected().filter(|it| overlaps(operation, it, AFTERMATH));
         if !injected().any(|it| it.had_begun_by(operation.end().unwrap_or(u64::MAX))) {
             before.push(operation);
-        } else if overlaps(operation, fault) && met.all(|it| it.index == fault.index) {
+        } else if overlaps(operation, fault, 0) && met.all(|it| it.index == fault.index) {
             during.push(operation);
         }
     }
