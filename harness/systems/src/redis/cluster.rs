@@ -21,6 +21,7 @@ use super::existing;
 use super::resp::{Connection, Reply};
 use super::server::{self, Role};
 use crate::access::Access;
+use crate::kept_connections::KeptConnections;
 use crate::protocol::{Protocol, port_after};
 use crate::{BoxFuture, Client, NodeStatus, Nodes, ReadMode, System};
 
@@ -30,7 +31,11 @@ pub(crate) const PROTOCOL: Protocol = Protocol {
     parameters: &[],
     commands: &[],
     build: |options| {
-        Box::new(RedisCluster { access: Access::of(&options), read_mode: options.read_mode })
+        Box::new(RedisCluster {
+            access: Access::of(&options),
+            read_mode: options.read_mode,
+            connections: KeptConnections::default(),
+        })
     },
 };
 
@@ -42,6 +47,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 struct RedisCluster {
     access: Access,
     read_mode: ReadMode,
+    connections: KeptConnections<Connection>,
 }
 
 impl Nodes for RedisCluster {
@@ -52,13 +58,12 @@ impl Nodes for RedisCluster {
     /// The leader is the node with slots and the highest epoch.
     fn status(&self, address: SocketAddr, patience: Duration) -> BoxFuture<'_, Option<NodeStatus>> {
         Box::pin(async move {
-            let asked = async {
-                let mut connection = Connection::open(&self.access, address).await.ok()?;
+            let question = |mut connection: Connection| async move {
                 let myself = members(&mut connection).await?.into_iter().find(|it| it.is_myself)?;
                 let leads = myself.is_primary && myself.has_slots;
-                Some(NodeStatus::leading(leads, myself.epoch))
+                Some((NodeStatus::leading(leads, myself.epoch), connection))
             };
-            tokio::time::timeout(patience, asked).await.ok()?
+            self.connections.ask_server(&self.access, address, patience, question).await
         })
     }
 

@@ -14,6 +14,7 @@ use super::existing;
 use super::resp::{Connection, Reply};
 use super::server::{Promotions, Role, lacks_role, role_in};
 use crate::access::Access;
+use crate::kept_connections::KeptConnections;
 use crate::protocol::Protocol;
 use crate::{BoxFuture, Client, NodeStatus, Nodes, ReadMode, System, register_error};
 
@@ -27,6 +28,7 @@ pub(crate) const PROTOCOL: Protocol = Protocol {
             access: Access::of(&options),
             read_mode: options.read_mode,
             promotions: Promotions::default(),
+            connections: KeptConnections::default(),
         })
     },
 };
@@ -38,22 +40,22 @@ struct Compatible {
     access: Access,
     read_mode: ReadMode,
     promotions: Promotions,
+    connections: KeptConnections<Connection>,
 }
 
 impl Compatible {
     async fn role(&self, address: SocketAddr, timeout: Duration) -> Option<Role> {
-        let asked = async {
-            let mut connection = Connection::open(&self.access, address).await.ok()?;
+        let question = |mut connection: Connection| async move {
             let reply = connection.command(&["ROLE"]).await.ok()?;
             if !lacks_role(&reply) {
-                return role_in(&reply);
+                return Some((role_in(&reply)?, connection));
             }
             match connection.command(&["PING"]).await.ok()? {
                 Reply::Error(_) => None,
-                _ => Some(Role::Primary { offset: 0, replicas: 0 }),
+                _ => Some((Role::Primary { offset: 0, replicas: 0 }, connection)),
             }
         };
-        tokio::time::timeout(timeout, asked).await.ok()?
+        self.connections.ask_server(&self.access, address, timeout, question).await
     }
 }
 
@@ -156,6 +158,7 @@ mod tests {
             access: Access::default(),
             read_mode: ReadMode::Linearizable,
             promotions: Promotions::default(),
+            connections: KeptConnections::default(),
         }
     }
 
@@ -170,6 +173,14 @@ mod tests {
         let address = server(&[("PING", "+PONG"), ("GET", "$1\r\n3")]).await;
         assert_eq!(system().status(address, TIMEOUT).await, Some(NodeStatus::leading(true, 0)));
         assert_eq!(outcome(address, "read").await, EventKind::Ok);
+    }
+
+    #[tokio::test]
+    async fn the_connection_of_a_status_request_is_kept() {
+        let (address, system) = (server(&[("PING", "+PONG")]).await, system());
+        assert!(system.status(address, TIMEOUT).await.is_some());
+        let mut kept = system.connections.take(address).unwrap();
+        assert_eq!(kept.command(&["PING"]).await.unwrap(), Reply::Status("PONG".to_owned()));
     }
 
     #[tokio::test]

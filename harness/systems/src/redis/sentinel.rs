@@ -14,6 +14,7 @@ use super::existing;
 use super::resp::{Connection, Reply};
 use super::server::{self, Promotions, Role};
 use crate::access::Access;
+use crate::kept_connections::KeptConnections;
 use crate::protocol::{Protocol, port_after};
 use crate::{BoxFuture, Client, NodeStatus, Nodes, ReadMode, System};
 
@@ -27,6 +28,7 @@ pub(crate) const PROTOCOL: Protocol = Protocol {
             access: Access::of(&options),
             read_mode: options.read_mode,
             promotions: Promotions::default(),
+            connections: KeptConnections::default(),
         })
     },
 };
@@ -38,6 +40,7 @@ struct RedisSentinel {
     access: Access,
     read_mode: ReadMode,
     promotions: Promotions,
+    connections: KeptConnections<Connection>,
 }
 
 impl Nodes for RedisSentinel {
@@ -47,11 +50,12 @@ impl Nodes for RedisSentinel {
 
     fn status(&self, address: SocketAddr, patience: Duration) -> BoxFuture<'_, Option<NodeStatus>> {
         Box::pin(async move {
-            let asked = async {
-                let mut connection = Connection::open(&self.access, address).await.ok()?;
-                Some(self.promotions.status(address, &server::role(&mut connection).await?))
+            let question = |mut connection: Connection| async move {
+                Some((server::role(&mut connection).await?, connection))
             };
-            tokio::time::timeout(patience, asked).await.ok()?
+            let role =
+                self.connections.ask_server(&self.access, address, patience, question).await?;
+            Some(self.promotions.status(address, &role))
         })
     }
 

@@ -1,11 +1,36 @@
-//! The roles of servers.
+//! The roles of servers, and the connections over which they are asked.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
 
 use super::resp::{Connection, Reply};
 use crate::NodeStatus;
+use crate::access::Access;
+use crate::kept_connections::KeptConnections;
+
+impl KeptConnections<Connection> {
+    /// Asks a server over a connection that stays open. `question` returns the connection with the answer.
+    pub(super) async fn ask_server<T, F: Future<Output = Option<(T, Connection)>>>(
+        &self,
+        access: &Access,
+        address: SocketAddr,
+        timeout: Duration,
+        question: fn(Connection) -> F,
+    ) -> Option<T> {
+        let asked = self.ask(address, |kept| async move {
+            let connection = match kept {
+                Some(connection) => connection,
+                None => Connection::open(access, address).await.ok()?,
+            };
+            question(connection).await
+        });
+        let (answer, connection) = tokio::time::timeout(timeout, asked).await.ok()??;
+        self.keep(address, connection);
+        Some(answer)
+    }
+}
 
 /// Role that a server reports.
 pub(super) enum Role {
