@@ -157,7 +157,8 @@ fn read_and_judge(job: &Job, spending: &Spending, cpu: Duration) -> anyhow::Resu
                 notes.push("the verifier could not confirm the verdict".to_owned());
             }
             check = of_job::name(check, job, &operations, spending);
-            doubt_vacuous(&mut check, &operations, job.checker.model_kind());
+            let (kind, initial) = (job.checker.model_kind(), job.options.initial.as_ref());
+            doubt_vacuous(&mut check, &operations, kind, initial);
             explain_lookalikes(&mut check, &operations);
             check
         }

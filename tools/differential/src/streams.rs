@@ -191,7 +191,12 @@ fn compare(
     };
     let kind = if info.is_some() { ModelKind::BuiltIn } else { ModelKind::Own };
     let expected = check.map_or(Verdict::Unknown, |mut check| {
-        doubt_vacuous(&mut check, &operations, kind);
+        doubt_vacuous(
+            &mut check,
+            &operations,
+            kind,
+            options.initial.as_ref().filter(|_| info.is_some()),
+        );
         check.verdict
     });
     let capacity = if rng.random_bool(0.5) { rng.random_range(4..OPERATIONS_MAX) } else { 1_000 };

@@ -181,7 +181,7 @@ fn no_checker_says_valid_without_a_comparison() {
     }
     for info in CHECKERS {
         let mut check = (info.check)(&[], &options(), &Unlimited).unwrap();
-        doubt_vacuous(&mut check, &[], crate::ModelKind::BuiltIn);
+        doubt_vacuous(&mut check, &[], crate::ModelKind::BuiltIn, None);
         assert_eq!(check.verdict, Verdict::Unknown, "{:?} {}", info.models, info.property);
     }
 }

@@ -9,6 +9,7 @@ use history::{Operation, Outcome, Value};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::{Check, Guarantee, Verdict};
+use crate::model::Initial;
 use crate::model::is_insertion;
 
 /// Functions that show the state of an object, for the checkers that compare nothing else. For other
@@ -56,6 +57,8 @@ enum Part {
     Whole,
     /// The key of a step in a transaction.
     Step(Value),
+    /// The element 0 of a set. A counter that got only 0 has not changed.
+    Zero,
     /// Whichever part was written first.
     Any,
 }
@@ -63,6 +66,7 @@ enum Part {
 /// Looks for a read that follows a write of the same object.
 pub(crate) struct ReadAfterWrite {
     kind: ModelKind,
+    initial: Initial,
     observers: Option<&'static [&'static str]>,
     /// The index of the first completed write of each object.
     written: FxHashMap<(Option<Value>, Part), u64>,
@@ -72,10 +76,15 @@ pub(crate) struct ReadAfterWrite {
 }
 
 impl ReadAfterWrite {
-    pub(crate) fn new(property: &str, kind: ModelKind) -> ReadAfterWrite {
+    pub(crate) fn new(
+        property: &str,
+        kind: ModelKind,
+        initial: Option<&Initial>,
+    ) -> ReadAfterWrite {
         let observers = OBSERVERS.iter().find(|(name, _)| *name == property);
         ReadAfterWrite {
             kind,
+            initial: initial.cloned().unwrap_or(Initial::Value(Value::Null)),
             observers: observers.map(|(_, functions)| *functions),
             written: FxHashMap::default(),
             has_write: false,
@@ -102,13 +111,21 @@ impl ReadAfterWrite {
             let waits = effect == Some((Effect::Read, Dependence::Session));
             // The changes that a watch delivers are writes, even if the history lacks their writers.
             self.is_found |= self.kind == ModelKind::BuiltIn && operation.f == "watch";
-            self.read(operation, &[Part::Any], if waits { end } else { operation.invoke_index });
+            let is_list = operation.result.as_list().is_some();
+            let parts: &[Part] = if is_list { &[Part::Any, Part::Zero] } else { &[Part::Any] };
+            self.read(operation, parts, if waits { end } else { operation.invoke_index });
         }
-        // A store that keeps nothing returns nil too.
-        let writes_nil = operation.f == "write" && operation.invoked.is_null();
         let changes = effect.map_or(self.kind == ModelKind::Own, |(it, _)| it != Effect::Read);
-        if changes && !writes_nil {
-            self.write(operation, Part::Whole, end);
+        // A store that keeps nothing would pass on writes that leave the initial state.
+        let leaves = |value: &Value| matches!(&self.initial, Initial::Value(it) if it == value);
+        match (operation.f.as_str(), self.kind) {
+            _ if !changes => {}
+            ("write", ModelKind::BuiltIn) if leaves(&operation.invoked) => {}
+            ("delete", ModelKind::BuiltIn) if leaves(&Value::Null) => {}
+            ("add", ModelKind::BuiltIn) if operation.invoked == Value::Int(0) => {
+                self.written.entry((operation.key.clone(), Part::Zero)).or_insert(end);
+            }
+            _ => self.write(operation, Part::Whole, end),
         }
     }
 
@@ -181,7 +198,7 @@ impl ReadAfterWrite {
         let read = self.observers.map_or("read".to_owned(), |functions| functions.join(" or "));
         match (self.is_found, self.has_write, self.has_read) {
             (true, ..) => None,
-            (_, false, _) => Some("no write succeeded".to_owned()),
+            (_, false, _) => Some("no write succeeded that changes anything".to_owned()),
             (_, _, false) => Some(format!("no {read} succeeded")),
             _ => Some(format!("no {read} began after a write of the same key had succeeded")),
         }
@@ -194,14 +211,19 @@ fn is_receipt(operation: &Operation) -> bool {
 }
 
 /// Turns a valid verdict into an unknown one if no read could have contradicted a write.
-pub fn doubt_vacuous(check: &mut Check, operations: &[Operation], kind: ModelKind) {
+pub fn doubt_vacuous(
+    check: &mut Check,
+    operations: &[Operation],
+    kind: ModelKind,
+    initial: Option<&Initial>,
+) {
     // Measures how many operations succeeded, so none is a result.
     if check.verdict == Verdict::Invalid || check.name == "availability" {
         return;
     }
     let mut succeeded = Vec::from_iter(operations.iter().filter(|it| it.outcome == Outcome::Ok));
     succeeded.sort_by_key(|operation| operation.complete_index);
-    let mut search = ReadAfterWrite::new(&check.name, kind);
+    let mut search = ReadAfterWrite::new(&check.name, kind, initial);
     for operation in &succeeded {
         search.push(operation);
     }
@@ -265,7 +287,7 @@ mod tests {
 
     fn verdict(name: &str, operations: &[Operation], kind: ModelKind) -> Verdict {
         let mut check = Check::new(name, Verdict::Valid, String::new());
-        doubt_vacuous(&mut check, operations, kind);
+        doubt_vacuous(&mut check, operations, kind, None);
         check.verdict
     }
 
@@ -298,6 +320,23 @@ mod tests {
         }
         assert!(!is_valid("bank-total", "p0 w1 ; p1 c1:2"));
         assert!(is_valid("availability", "p0 w1!"));
+    }
+
+    #[test]
+    fn a_write_must_change_the_initial_state() {
+        for script in
+            ["0 write null ; 1 read -> null", "0 delete ; 1 read -> null", "0 add 0 ; 1 read -> 0"]
+        {
+            assert!(!is_evidence(script, ModelKind::BuiltIn), "{script}");
+        }
+        assert!(is_evidence("0 add 0 ; 1 read -> [0]", ModelKind::BuiltIn));
+        let operations = crate::script::parse_script("0 write 0 ; 1 read -> 0");
+        for (initial, expected) in [(0, Verdict::Unknown), (1, Verdict::Valid)] {
+            let mut check = Check::new("linearizable", Verdict::Valid, String::new());
+            let initial = Initial::Value(Value::Int(initial));
+            doubt_vacuous(&mut check, &operations, ModelKind::BuiltIn, Some(&initial));
+            assert_eq!(check.verdict, expected);
+        }
     }
 
     #[test]

@@ -39,7 +39,8 @@ fn verify_and_tell(args: &VerifyArgs) -> anyhow::Result<Tally> {
     let mut verification = evidence::verify(&evidence, &operations);
     if verification.outcome == Outcome::Confirmed && evidence.verdict == Verdict::Valid {
         let mut check = Check::new(&evidence.property, Verdict::Valid, String::new());
-        doubt_vacuous(&mut check, &operations, ModelKind::BuiltIn);
+        let initial = evidence.initial.as_deref().and_then(|text| text.parse().ok());
+        doubt_vacuous(&mut check, &operations, ModelKind::BuiltIn, initial.as_ref());
         if operations.is_empty() {
             verification.outcome = Outcome::Unproved("no operation was recorded".to_owned());
         } else if check.verdict == Verdict::Unknown {

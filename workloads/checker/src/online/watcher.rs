@@ -119,6 +119,7 @@ impl Watcher {
             Checker::Known(info) => (info.property, ModelKind::BuiltIn),
             Checker::Own(_) => ("linearizable", ModelKind::Own),
         };
+        let read_after_write = ReadAfterWrite::new(property, kind, options.initial.as_ref());
         Watcher {
             judge,
             checker,
@@ -127,7 +128,7 @@ impl Watcher {
             open: OpenOperations::default(),
             whole: is_copied.then(|| Pairing::new(ProcessReuse::Rename)),
             kind,
-            read_after_write: ReadAfterWrite::new(property, kind),
+            read_after_write,
             has_violation: false,
             is_new: false,
             ended: FxHashSet::default(),
@@ -266,7 +267,7 @@ impl Watcher {
         if is_spent && ending.verdict != Verdict::Unknown {
             return Ending { violations, ..ending };
         }
-        doubt_vacuous(&mut check, all, self.kind);
+        doubt_vacuous(&mut check, all, self.kind, self.options.initial.as_ref());
         let (verdict, obstacle) = match check.verdict {
             Verdict::Invalid => {
                 violations.extend(self.unreported(check, all));
