@@ -11,6 +11,7 @@ use runner::run::prepare::store_program;
 use runner::run::prepare::subject::Subject;
 use runner::run::records::own_files;
 use serde::{Deserialize, Serialize};
+use systems::ProgramFiles;
 use systems::seed::stream_seed;
 use tracer::Fingerprint;
 
@@ -75,12 +76,10 @@ impl Programs {
         files(self) == files(other)
     }
 
-    /// The names of the executables that have changed since they were read. Other files do not count, because a
-    /// command may name a file that its runs write.
-    pub(crate) fn changed_executables(&self) -> BTreeSet<String> {
-        let executables =
-            self.files.keys().filter(|it| platform::find_program(it.as_os_str()).is_ok());
-        let now = Fingerprint::content_hashes(executables.cloned());
+    /// The names of the executables and scripts that have changed since they were read.
+    pub(crate) fn changed_code(&self) -> BTreeSet<String> {
+        let code = self.files.keys().filter(|it| ProgramFiles::is_code(it));
+        let now = Fingerprint::content_hashes(code.cloned());
         let changed = now.iter().filter(|(file, hash)| self.files[*file] != **hash);
         changed.filter_map(|(file, _)| Some(file.file_name()?.display().to_string())).collect()
     }
@@ -164,6 +163,39 @@ mod tests {
     }
 
     #[test]
+    fn the_digest_follows_modules_links_and_neighbours() {
+        let folder = tempfile::tempdir().unwrap();
+        let adapter = r#"format = 2
+            workloads = ["register"]
+            node.start = ["sh", "-m", "srv.main"]
+            node.env.LIBRARY = "{{ here }}/../library"
+            client.run = ["sh", "{{ here }}/../clients/client.js"]"#;
+        let files = [
+            ("test/adapter.toml", adapter),
+            ("test/srv/main.py", "import log"),
+            ("test/srv/log.py", "open('tuning.json')"),
+            ("test/srv/tuning.json", "{}"),
+            ("linked/wal.py", "pass"),
+            ("library/data.bin", "1"),
+            ("clients/client.js", "1"),
+            ("clients/pool.js", "2"),
+        ];
+        for (name, text) in files {
+            let path = folder.path().join(name);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, text).unwrap();
+        }
+        let project = folder.path().join("test");
+        std::os::unix::fs::symlink("../../linked", project.join("srv/wal")).unwrap();
+        std::os::unix::fs::symlink("..", project.join("srv/up")).unwrap();
+        for (name, _) in files {
+            let before = read(&project).digest();
+            edit(&folder.path().join(name));
+            assert_ne!(read(&project).digest(), before, "{name}");
+        }
+    }
+
+    #[test]
     fn two_checkouts_have_one_digest_but_their_own_nodes() {
         let folders = [project(), project()];
         let [one, again, other] = [0, 0, 1].map(|it| read(folders[it].path()));
@@ -172,13 +204,15 @@ mod tests {
     }
 
     #[test]
-    fn a_rebuilt_executable_is_named() {
+    fn a_rebuilt_executable_and_an_edited_script_are_named() {
         let folder = project();
         let server = folder.path().join("bin/a");
         fs::set_permissions(&server, fs::Permissions::from_mode(0o755)).unwrap();
         let programs = read(folder.path());
-        assert!(programs.changed_executables().is_empty());
-        edit(&server);
-        assert_eq!(programs.changed_executables(), ["a".to_owned()].into());
+        assert!(programs.changed_code().is_empty());
+        for name in ["bin/a", "bin/b", "lib/module.py"] {
+            edit(&folder.path().join(name));
+        }
+        assert_eq!(programs.changed_code(), ["a", "module.py"].map(str::to_owned).into());
     }
 }

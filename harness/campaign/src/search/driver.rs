@@ -48,7 +48,7 @@ pub(super) fn search(
     driver.save(&mut hunt)?;
     hunt.state.campaign = driver.finish();
     if !hunt.budget.search.is_zero() {
-        hunt.state.campaign.journal.changed_programs.extend(setting.programs.changed_executables());
+        hunt.state.campaign.journal.changed_programs.extend(setting.programs.changed_code());
         // The search may have given up the simulation, and with it some faults.
         preflight::fit_to(
             setting.machine,

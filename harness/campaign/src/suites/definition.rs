@@ -248,6 +248,13 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_matrix_without_cases_is_refused() {
+        let matrix = "[[matrix]]\nworkloads = ['set']\nfaults = ['kill']\n";
+        let refused = parse("try", "try.toml", &format!("{matrix}{matrix}options = []")).err();
+        assert!(refused.unwrap().to_string().contains("matrix number 2 has no case"));
+    }
+
+    #[test]
     fn a_matrix_is_multiplied_out() {
         let text = r#"
             [options]

@@ -253,7 +253,7 @@ impl Selection {
             last_good.compare(&runs, &suite.cases, &mut record, history, &night.path)?;
             record.campaign.journal.ran_out_of_disk |= runs.disk.has_run_out();
         }
-        record.campaign.journal.changed_programs = programs.changed_executables();
+        record.campaign.journal.changed_programs = programs.changed_code();
         record.finished = (!runs.is_stopped()).then(timestamp_now);
         let evaluation = record.publish(&home, &night, &earlier, history, spec.regressions)?;
         let mut tally = evaluation.tally();

@@ -20,6 +20,9 @@ const SCRIPTS_MAX: usize = 200;
 const SCRIPT_BYTES_MAX: u64 = 256 << 10;
 /// Maximum number of folders that one script may enter.
 const FOLDERS_MAX: usize = 8;
+/// The extensions of the files that interpreters run.
+const SOURCE_EXTENSIONS: [&str; 13] =
+    ["cjs", "class", "exs", "jar", "js", "lua", "mjs", "php", "pl", "py", "rb", "sh", "ts"];
 /// The folders of the distribution's tools. Such a tool counts only where a command begins with it, because the
 /// machines of one CI system differ in them.
 const OF_DISTRIBUTION: [&str; 4] = ["/bin", "/sbin", "/usr/bin", "/usr/sbin"];
@@ -30,6 +33,15 @@ pub struct ProgramFiles {
     pub all: BTreeSet<PathBuf>,
     /// Those that the commands for starting a node name.
     pub of_nodes: BTreeSet<PathBuf>,
+}
+
+impl ProgramFiles {
+    /// Whether `file` is code, which no run writes. A command may also name a file that its runs do write.
+    pub fn is_code(file: &Path) -> bool {
+        let extension = file.extension().and_then(OsStr::to_str);
+        extension.is_some_and(|it| SOURCE_EXTENSIONS.contains(&it))
+            || platform::find_program(file.as_os_str()).is_ok()
+    }
 }
 
 impl Adapter {
@@ -71,7 +83,12 @@ impl Adapter {
         }
         named.extend(of_nodes.iter().cloned());
         self.add_files_that_scripts_name(&mut named);
-        ProgramFiles { all: self.with_modules(named, is_output), of_nodes }
+        let mut all = self.with_modules(named, is_output);
+        // A module may name a file of settings too.
+        self.add_files_that_scripts_name(&mut all);
+        // The files of the kernel have no size.
+        all.retain(|path| path.metadata().is_ok_and(|it| it.is_file() && it.len() > 0));
+        ProgramFiles { all, of_nodes }
     }
 
     /// Adds the files that the scripts among `named` name, relative to themselves or to the project, such as the program
@@ -129,9 +146,6 @@ impl Adapter {
             let files = files_below(folder, is_output).into_iter();
             files.filter(move |file| extension.is_none_or(|it| file.extension() == Some(it)))
         });
-        // The files of the kernel have no size.
-        let has_content =
-            |path: &PathBuf| path.metadata().is_ok_and(|it| it.is_file() && it.len() > 0);
         let outside = named.iter().filter(|path| !is_inside(path) && script_text(path).is_some());
         let beside = outside.filter_map(|it| it.parent().zip(it.extension())).flat_map(
             |(folder, extension)| {
@@ -141,7 +155,7 @@ impl Adapter {
                     .filter(move |file| file.extension() == Some(extension))
             },
         );
-        below.chain(beside).chain(named.iter().cloned()).filter(has_content).collect()
+        below.chain(beside).chain(named.iter().cloned()).collect()
     }
 }
 
@@ -199,7 +213,16 @@ impl Finder<'_> {
                 false => Path::new(&name).canonicalize().ok().filter(|_| in_working_folder),
             }
         };
-        names.filter(|name| !name.is_empty()).filter_map(existing).collect()
+        // `python -m srv.main` and `java srv.Main` name a file without its path and its extension.
+        let with_modules = |name: String| {
+            let module = Some(name.replace('.', "/")).filter(|_| !self.adapter.is_built_in());
+            let files = module.into_iter().flat_map(|module| {
+                let files = SOURCE_EXTENSIONS.map(|it| format!("{module}.{it}"));
+                files.into_iter().chain([format!("{module}/__main__.py")])
+            });
+            files.chain([name])
+        };
+        names.filter(|name| !name.is_empty()).flat_map(with_modules).filter_map(existing).collect()
     }
 }
 
@@ -216,6 +239,12 @@ fn templates(command: &[Argument]) -> Vec<&str> {
 fn files_below(folder: &Path, is_output: &dyn Fn(&Path) -> bool) -> Vec<PathBuf> {
     let (mut files, mut open, mut left) =
         (Vec::new(), VecDeque::from([folder.to_owned()]), ENTRIES_MAX);
+    // A link may lead to a folder that was seen, or to one that contains the project.
+    let start = folder.canonicalize().unwrap_or_default();
+    let mut seen = BTreeSet::new();
+    let mut is_new = |path: &Path| {
+        path.canonicalize().is_ok_and(|it| !start.starts_with(&it) && seen.insert(it))
+    };
     while let Some(folder) = open.pop_front().filter(|_| left > 0) {
         let entries = folder.read_dir().into_iter().flatten().flatten().map(|entry| entry.path());
         for path in BTreeSet::from_iter(entries).into_iter().take(left) {
@@ -224,7 +253,7 @@ fn files_below(folder: &Path, is_output: &dyn Fn(&Path) -> bool) -> Vec<PathBuf>
             let is_hidden = name.starts_with(b".") || name.starts_with(b"__");
             if !path.is_dir() {
                 files.push(path);
-            } else if !is_hidden && !path.is_symlink() && !is_output(&path) {
+            } else if !is_hidden && !is_output(&path) && is_new(&path) {
                 open.push_back(path);
             }
         }
