@@ -6,9 +6,12 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use nemesis::FaultClass;
 use platform::output;
+use record::FaultOutcome;
 use report::checklist::{CONTROL, waiver};
 use report::exit_code::Exit;
+use runner::failure::FaultsAndSettings;
 use runner::failure::{InconclusiveKind, is_limit};
 use runner::run::RunSpec;
 use runner::run::phases::control::Observed;
@@ -215,13 +218,18 @@ impl Confirmer<'_> {
         let known =
             finding.needs.as_ref().or(finding.had.as_ref()).map(|needs| needs.faults.clone());
         let needed = known.unwrap_or_else(|| spec.steps.iter().filter_map(Step::class).collect());
+        // An optional fault of an episode leaves its run valid even if it had no effect.
+        let faults = run.recorded.iter().flat_map(|recorded| &recorded.faults);
+        let confirmed = faults.filter(|fault| fault.outcome == FaultOutcome::Installed);
+        let had = FaultsAndSettings {
+            faults: confirmed.filter_map(|fault| FaultClass::of(&fault.kind)).collect(),
+            ..FaultsAndSettings::default()
+        };
         let answer = match oracle.classify_run(evidence) {
             _ if source == RunOrigin::Scenario => ask_about_steps(oracle, run, &finding.idle_steps),
-            OracleAnswer::Passed if !evidence.conditions.had.meet_faults(&needed) => {
-                OracleAnswer::NotReached(
-                    "a fault of the original finding did not take effect in this run".to_owned(),
-                )
-            }
+            OracleAnswer::Passed if !had.meet_faults(&needed) => OracleAnswer::NotReached(
+                "a fault of the original finding did not take effect in this run".to_owned(),
+            ),
             answer => answer,
         };
         // A cluster that is slow to start says nothing about the finding, but has failed.
