@@ -95,10 +95,12 @@ def run_node(number: int, data: str, peers: list[str]) -> None:
         allow_reuse_address = daemon_threads = True
         request_queue_size = 100
 
-    if SWITCH == "hangs-at-sigterm" and not node.is_restarted:
+    if SWITCH in ("hangs-at-sigterm", "hangs-behind-a-script") and not node.is_restarted:
         signal.signal(signal.SIGTERM, signal.SIG_IGN)
     if SWITCH == "hangs-at-the-end":
         signal.signal(signal.SIGTERM, lambda *_: time.sleep(999))
+    if SWITCH == "interrupts-itself":
+        signal.signal(signal.SIGTERM, signal.default_int_handler)
     if SWITCH == "drains":
         Server.daemon_threads = False
         signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))

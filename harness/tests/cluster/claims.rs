@@ -27,12 +27,14 @@ const CASES: &[Case] = &[
     ("panics", KILL, "", Some("crash")),
     ("hangs-at-sigterm", "restart n1", "", Some("crash")),
     ("hangs-at-the-end", KILL, "", Some("crash")),
+    ("hangs-behind-a-script", "restart n1", "", Some("crash")),
     ("fails-at-sigterm", "restart n1", "", Some("crash")),
     ("fails-an-assertion", KILL, "", Some("clients")),
     ("lone-servers", "pause n2", "", Some("cluster")),
     ("empty-fault", "command cut", EMPTY_FAULT, Some("faults")),
     ("correct", "restart n1", DIGEST, None),
     ("drains", KILL, "", None),
+    ("interrupts-itself", KILL, "", None),
     ("logs-errors", KILL, "", None),
     ("refuses-cas-plainly", KILL, "", None),
     ("declares-refusals", KILL, r#"client.expected = ["try again"]"#, None),
@@ -43,10 +45,6 @@ pub(crate) fn tests() -> Vec<Test> {
     let mut tests = Vec::new();
     for (row, &case) in CASES.iter().enumerate() {
         for (column, command) in COMMANDS.into_iter().enumerate() {
-            // Not covered: `confirm` can pass on the runs of its search, although no run of its scenario counts.
-            if (case.0, command) == ("empty-fault", "confirm") {
-                continue;
-            }
             let name = format!("claims::{}::{command}", case.0);
             let test = Test::ci(&name, &[Python, Simulation], move || check(case, command));
             // A search is too slow for CI.
@@ -63,6 +61,8 @@ fn project((switch, fault, more, _): Case) -> TestFolder {
     write("claims.py", include_str!("claims.py"));
     write("breakwater_client.py", include_str!("../../examples/adapter/breakwater_client.py"));
     let options = "nodes = 2, keys = 2, rate = 40, recovery-limit = '3s'";
+    let shell =
+        if switch == "hangs-behind-a-script" { r#""sh", "-c", '"$@"; exit', "sh","# } else { "" };
     let peers = "{{ peers | map(attribute='address') | join(',') }}";
     write(
         "adapter.toml",
@@ -70,7 +70,7 @@ fn project((switch, fault, more, _): Case) -> TestFolder {
             r#"format = 2
             workloads = ["register"]
             options = {{ {options} }}
-            node.start = ["python3", "-S", "claims.py", "{{{{ number }}}}", "{{{{ data }}}}", "{peers}", "{switch}"]
+            node.start = [{shell} "python3", "-S", "claims.py", "{{{{ number }}}}", "{{{{ data }}}}", "{peers}", "{switch}"]
             client.run = ["python3", "-S", "claims.py", "{switch}"]
             client.concurrent = true
             {more}"#

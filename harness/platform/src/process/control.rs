@@ -204,6 +204,10 @@ impl NodeProcesses {
 
     fn kill_locked(&self, node: NodeId, slot: &mut Slot) -> Result<ProcessState, PlatformError> {
         slot.reap()?;
+        self.kill_running(node, slot)
+    }
+
+    fn kill_running(&self, node: NodeId, slot: &mut Slot) -> Result<ProcessState, PlatformError> {
         if let Some(running) = &slot.running {
             running.meter.stop();
             match self.containment {
@@ -318,6 +322,9 @@ impl ProcessControl for NodeProcesses {
             }
             if running.ended_within(patience)? {
                 slot.reap()?;
+            } else {
+                // The main process may be gone, and the stub waits for the others.
+                return self.kill_running(node, &mut slot);
             }
         }
         self.kill_locked(node, &mut slot)

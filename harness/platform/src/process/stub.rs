@@ -7,7 +7,8 @@
 //! ```
 //!
 //! Invariants: the stub ends when the main process ends, with the same status. It also ends when
-//! the harness does. All remaining processes of the node end with it.
+//! the harness does. All remaining processes of the node end with it. Only if the main process dies of the
+//! harness's SIGTERM does the stub wait for the others, which got that signal too.
 //!
 //! The stub is forked from a process with many threads, any of which may hold a lock. From fork to
 //! exec it therefore only makes system calls and uses memory that was prepared before.

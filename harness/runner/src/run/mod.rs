@@ -257,7 +257,10 @@ pub(crate) async fn start_and_record(
     drop(live_run);
     remove_run_data(options, &system, &cluster).await;
     let is_healthy = recorded.as_ref().is_ok_and(|it| it.facts.recovery.is_some());
-    let must_end = is_healthy && !stop.is_requested() && options.judges_final_stop();
+    let must_end = is_healthy
+        && !stop.is_requested()
+        && spec.control.is_none()
+        && options.adapter_file().stops_at_end();
     if must_end {
         system.end_client_programs();
     }

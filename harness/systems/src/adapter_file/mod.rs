@@ -64,7 +64,7 @@ use crate::access::{Login, Tls};
 use crate::own_load::{Images, OwnLoad};
 use crate::protocol::{self, Protocol};
 use crate::setup::Parameter;
-use crate::{Operator, Setting, SystemEntry};
+use crate::{Operator, Setting, Settings, SystemEntry};
 
 /// The adapter file of a system.
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -509,12 +509,28 @@ impl Adapter {
     /// Whether a template names this option of a run, such as `snapshot_entries` or `setup`.
     pub fn uses_option(&self, option: &str) -> bool {
         let variable = if option == "setup" { option.into() } else { format!("options.{option}") };
+        self.uses_variable(&variable)
+    }
+
+    /// Whether a template names this variable, or a part of it.
+    fn uses_variable(&self, variable: &str) -> bool {
         let is_it = |named: &String| {
             named
-                .strip_prefix(&variable)
+                .strip_prefix(variable)
                 .is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
         };
         self.facts.variables.iter().any(is_it)
+    }
+
+    /// A setting to which `chosen` gives another value than its default, although nothing reads it. A built-in
+    /// protocol reads some settings by itself.
+    pub fn unused_setting(&self, chosen: &Settings) -> Option<&'static str> {
+        let is_used = |name: &str| {
+            self.facts.variables.contains("settings")
+                || self.uses_variable(&format!("settings.{}", name.replace('-', "_")))
+        };
+        let changed = self.settings().iter().filter(|it| chosen.get(it.name) != it.values[0]);
+        changed.map(|it| it.name).find(|name| self.client.protocol.is_none() && !is_used(name))
     }
 
     /// The parameters of `--setup`.
@@ -579,6 +595,13 @@ impl Adapter {
     /// Whether the adapter file has a command that prints the digest of a replica.
     pub fn has_digest(&self) -> bool {
         !self.replica.digest.is_empty()
+    }
+
+    /// Whether a node must end on the SIGTERM at the end of a run. By default only a node with a client program must.
+    /// The first process of a container usually ignores the signal, and a node may wait for the connections of a
+    /// built-in protocol, which stay open.
+    pub fn stops_at_end(&self) -> bool {
+        self.exits.stops_at_end.unwrap_or(!self.client.run.is_empty() && !self.has_node_image())
     }
 
     /// Whether `client.expected` declares this error of an operation.

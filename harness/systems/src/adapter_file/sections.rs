@@ -403,6 +403,7 @@ pub(crate) struct Exits {
     pub(crate) shutdown: i32,
     pub(crate) disk_failure: Option<Vec<i32>>,
     pub(crate) expected: Vec<i32>,
+    pub(crate) stops_at_end: Option<bool>,
 }
 
 /// The choices that a system gives to `hunt`, beside its settings.

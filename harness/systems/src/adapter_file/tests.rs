@@ -197,6 +197,19 @@ fn a_mistake_is_named_with_its_line_and_field() {
 }
 
 #[test]
+fn a_changed_setting_must_be_used() {
+    let settings = "[settings.fast-sync]\nvalues = ['on', 'off']\n";
+    let unused = |word: &str, chosen| {
+        let trial = Trial::read(FILE.replace(r#""{{ joins }}""#, word) + settings).unwrap();
+        let adapter = &trial.adapter;
+        adapter.unused_setting(&crate::Settings::parse(chosen, adapter.settings()).unwrap())
+    };
+    assert_eq!(unused("'a'", "fast-sync=off"), Some("fast-sync"));
+    assert_eq!(unused("'a'", "fast-sync=on"), None);
+    assert_eq!(unused("'{{ settings.fast_sync }}'", "fast-sync=off"), None);
+}
+
+#[test]
 fn a_condition_that_can_never_change_is_refused() {
     let file = |word: &str| {
         let settings = "[settings.size]\nvalues = [0, 64]\n[settings.safe-mode]\n\

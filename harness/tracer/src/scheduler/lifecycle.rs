@@ -6,6 +6,7 @@ use std::rc::Rc;
 use crate::WorldError;
 use crate::enclosure::node_machine::NodeMachine;
 use crate::ptrace::tracee::Tracee;
+use crate::tracer::tables::Shutdown;
 use crate::tracer::tables::{Id, Next, Process, State, Wait};
 use crate::tracer::world::World;
 
@@ -181,18 +182,14 @@ impl World {
         self.record_event(process.node, &format!("process {} ended: {status}", process.inside))?;
         if let Some(child) = process.last_signal.as_ref().filter(|last| status == 128 + last.signal)
             && let Some(node) = self.nodes.get_mut(&process.node)
-            && node.main != Some(id)
+            && (node.main != Some(id) || node.shutdown == Shutdown::AwaitsOthers)
             && node.signalled_children.len() < SIGNALLED_CHILDREN_MAX
             && !node.signalled_children.contains(child)
         {
             node.signalled_children.push(child.clone());
         }
-        let node = self.nodes.get_mut(&process.node);
-        if let Some(node) = node.filter(|node| node.main == Some(id)) {
-            node.main = None;
-            node.status = Some(status);
-            node.ended_at = self.clock.now;
-            self.kill_node(process.node)?;
+        if self.nodes.get(&process.node).is_some_and(|node| node.main == Some(id)) {
+            self.end_main_process(process.node, status)?;
         }
         if let Some(parent) = process.parent {
             // It has the signal twice then, but reads only the one from its file.
@@ -208,6 +205,26 @@ impl World {
             self.wake_signalled(other);
         }
         Ok(())
+    }
+
+    /// Ends a node whose main process has ended, unless its other processes still have time to stop.
+    fn end_main_process(&mut self, number: u16, status: i32) -> Result<(), WorldError> {
+        const TERMINATED: i32 = 128 + libc::SIGTERM;
+        let other = self.processes.iter().find(|(_, it)| it.node == number).map(|(id, _)| *id);
+        let Some(node) = self.nodes.get_mut(&number) else { return Ok(()) };
+        let is_stopping = match node.shutdown {
+            Shutdown::NotRequested => false,
+            Shutdown::Requested => status == TERMINATED,
+            Shutdown::AwaitsOthers => status != 128 + libc::SIGKILL,
+        };
+        node.main = other.filter(|_| is_stopping);
+        if node.main.is_some() {
+            node.shutdown = Shutdown::AwaitsOthers;
+            return Ok(());
+        }
+        node.status = Some(if is_stopping { TERMINATED } else { status });
+        node.ended_at = self.clock.now;
+        self.kill_node(number)
     }
 
     /// Kills a process at once.

@@ -141,6 +141,7 @@ fn owned(descriptor: libc::c_long) -> io::Result<OwnedFd> {
 pub(crate) struct Node {
     /// The main process, if it runs.
     pub(crate) main: Option<Id>,
+    pub(crate) shutdown: Shutdown,
     /// Exit status of the last main process.
     pub(crate) status: Option<i32>,
     /// The time of the world at which the last main process ended.
@@ -152,4 +153,14 @@ pub(crate) struct Node {
     pub(crate) crashes: Vec<(SignalledChild, stacks::Stack)>,
     /// Source of everything random that its programs ask for.
     pub(crate) random: ChaCha8Rng,
+}
+
+/// How far a node is with a stop by SIGTERM.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Shutdown {
+    NotRequested,
+    Requested,
+    /// The main process has died of the signal, like a start script without `exec`. One of the processes that are
+    /// left stands in for it.
+    AwaitsOthers,
 }

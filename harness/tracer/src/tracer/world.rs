@@ -48,6 +48,7 @@ use crate::scheduler::timers::Timers;
 use crate::tracer::files::{Files, key};
 use crate::tracer::log_pipe::{LogLengths, LogPipe};
 use crate::tracer::relay::Relay;
+use crate::tracer::tables::Shutdown;
 use crate::tracer::tables::{Id, Next, Node, Process, State, Wait};
 use crate::{Branch, Ended, Outcome, PrepareTmp, Setup, WorldError, WorldOptions};
 
@@ -453,6 +454,7 @@ impl World {
         let node = self.nodes.entry(node).or_insert_with(|| Node {
             ended_at: 0,
             main: None,
+            shutdown: Shutdown::NotRequested,
             status: None,
             is_paused: false,
             signalled_children: Vec::new(),
@@ -460,6 +462,7 @@ impl World {
             random: random(),
         });
         node.main = Some(process);
+        node.shutdown = Shutdown::NotRequested;
         node.status = None;
         node.is_paused = false;
         node.crashes.clear();

@@ -288,9 +288,17 @@ fn signal_all(isolation: Isolation, signal: i32) -> i32 {
 fn serve(isolation: Isolation, main: i32) -> ! {
     let poll_in = |fd| libc::pollfd { fd, events: libc::POLLIN, revents: 0 };
     let mut fds = [poll_in(ORDERS), poll_in(SIGNAL_FD)];
+    let (mut ended, mut last_order) = (None, 0);
     loop {
-        if let Some(status) = reap(main) {
-            end(isolation, main, status);
+        let reaped = reap(main);
+        ended = ended.or(reaped);
+        if let Some(status) = ended {
+            // A start script without `exec` dies of SIGTERM at once, and its server may need longer.
+            let is_stopping = status == 128 + libc::SIGTERM && last_order == libc::SIGTERM;
+            if !(is_stopping && has_children()) {
+                let is_killed = last_order == libc::SIGKILL && status == 128 + libc::SIGTERM;
+                end(isolation, main, if is_killed { 128 + libc::SIGKILL } else { status });
+            }
         }
         // SAFETY: pointer and length describe `fds`.
         let ready = unsafe { libc::poll(fds.as_mut_ptr(), 2, -1) };
@@ -304,7 +312,13 @@ fn serve(isolation: Isolation, main: i32) -> ! {
         let mut order = 0_u8;
         // SAFETY: room for one byte is what is passed.
         match unsafe { libc::read(ORDERS, (&raw mut order).cast(), 1) } {
-            1 => answer(ANSWERS, SIGNALLED, signal_all(isolation, i32::from(order))),
+            1 => {
+                // A paused node gets SIGCONT after its SIGTERM.
+                if i32::from(order) != libc::SIGCONT {
+                    last_order = i32::from(order);
+                }
+                answer(ANSWERS, SIGNALLED, signal_all(isolation, i32::from(order)));
+            }
             _ if errno() == libc::EINTR => {}
             _ => end(isolation, main, HARNESS_GONE),
         }
@@ -337,6 +351,15 @@ fn reap(main: i32) -> Option<i32> {
     }
 }
 
+fn has_children() -> bool {
+    // SAFETY: all zeros are a valid `siginfo_t`, which the kernel fills in. No child is reaped.
+    let result = unsafe {
+        let mut info: libc::siginfo_t = std::mem::zeroed();
+        libc::waitid(libc::P_ALL, 0, &raw mut info, libc::WEXITED | libc::WNOHANG | libc::WNOWAIT)
+    };
+    result == 0 || errno() != libc::ECHILD
+}
+
 fn drain_signals() {
     let mut buffer = [0_u8; 1024];
     // SAFETY: pointer and length describe `buffer`; the descriptor does not block.
@@ -363,9 +386,7 @@ fn kill_children(main: i32) {
             unsafe { libc::kill(pid, libc::SIGKILL) };
         });
         reap(main);
-        // SAFETY: a null status is allowed.
-        let left = unsafe { libc::waitpid(-1, std::ptr::null_mut(), libc::WNOHANG) };
-        if left < 0 && errno() == libc::ECHILD {
+        if !has_children() {
             return;
         }
         let mut ended = libc::pollfd { fd: SIGNAL_FD, events: libc::POLLIN, revents: 0 };

@@ -3,47 +3,42 @@
 //! A fault explains the errors until some time after its heal. An election or an overload explains those around it.
 //! A correct "no" is no error, nor is a refusal that may be one, and `client.expected` declares others. Any remaining
 //! error could still be a stale connection, or come from a node that never serves such requests, like a standby. So
-//! only four things are evidence:
+//! only three things are evidence:
 //!
 //! - A node goes back and forth between serving a kind of request and failing it.
-//! - A node refuses a kind of request for seconds, and then serves it again.
-//! - The whole cluster stops serving a kind of request for longer, also by not answering.
+//! - For seconds, a node fails a kind of request that it has served in the same role.
 //! - After the last heal, a node fails every read of one key, and serves the reads of others.
 
+mod calm;
+
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 
 use check::anomalies::examples::one_operation;
-use record::FaultRecord;
-use record::refusal;
+use record::{FaultRecord, refusal};
 use report::checklist::SERVING;
 use report::operations::{TimedOperation, pair_events};
-use report::results::{RunFacts, election_times};
+use report::results::RunFacts;
 use report::words;
 use systems::ClientFailure;
 use workloads::checker::{Anomaly, Check, Verdict};
 use workloads::history::effect::{Dependence, continues_session, well_known_effect};
 use workloads::history::{Event, EventKind};
 
+pub(in crate::run) use self::calm::AFTERMATH_MIN;
+use self::calm::Calm;
 use crate::failure::{Failure, Signature, identity_of};
+use crate::node_journal::NodeEvent;
 
 const SECOND: u64 = 1_000_000_000;
-/// Minimum time after a heal in which a fault explains errors. A longer fault explains them for as long again,
-/// because TCP and clients back off.
-const AFTERMATH_MIN: u64 = 2 * SECOND;
-/// Time before and after an election in which it explains errors.
-const ELECTION_MARGIN: u64 = SECOND;
-/// The same for a slow answer.
-const OVERLOAD_MARGIN: u64 = SECOND / 10;
 /// A node that refuses a kind of request for this long, and this many times, has an outage.
 const OUTAGE: (u64, usize) = (5 * SECOND / 2, 10);
-/// The same for a cluster whose requests may also time out, in a simulated and in a real run. A busy machine can stall
+/// The same if the requests may also time out, in a simulated and in a real run. A busy machine can stall
 /// a real run for seconds.
 const STALL_SIMULATED: (u64, usize) = (4 * SECOND, 5);
 const STALL_REAL: (u64, usize) = (15 * SECOND, 5);
 /// A node may close a connection that was idle for this long.
 const IDLE_MIN: u64 = SECOND / 2;
-/// A successful operation that takes this long shows an overload.
+/// An answer that takes this long is slow.
 const SLOW: u64 = SECOND / 2;
 /// Relapses within this time count once.
 const BURST: u64 = SECOND / 5;
@@ -64,6 +59,7 @@ pub(in crate::run) struct Input<'a> {
     pub(in crate::run) events: &'a [Event],
     pub(in crate::run) faults: &'a [FaultRecord],
     pub(in crate::run) facts: &'a RunFacts,
+    pub(in crate::run) journal: &'a [NodeEvent],
     pub(in crate::run) is_simulated: bool,
     /// Whether an invocation only reads.
     pub(in crate::run) is_read: &'a dyn Fn(&Event) -> bool,
@@ -73,7 +69,6 @@ pub(in crate::run) struct Input<'a> {
 
 pub(in crate::run) fn check(input: &Input<'_>) -> Check {
     let operations = pair_events(input.events);
-    let disturbed = Disturbances::of(input, &operations);
     let conflicts = possible_conflicts(input, &operations);
     let is_unexplained = |operation: &TimedOperation<'_>| {
         error_of(operation).is_some_and(|error| {
@@ -84,13 +79,9 @@ pub(in crate::run) fn check(input: &Input<'_>) -> Check {
                 || ClientFailure::from_error(error).is_some())
         })
     };
-    let calm = Vec::from_iter(operations.iter().filter_map(|it| Some((disturbed.calm(it)?, it))));
+    let calm = calm::operations(input, &operations);
     let mut found = relapses(input, &calm, &is_unexplained);
     found.extend(outages(input, &calm, &is_unexplained));
-    // A cluster that has not recovered is a failure of its own.
-    if input.facts.recovery.is_some() {
-        found.extend(stalls(input, &calm, &is_unexplained));
-    }
     found.extend(refused_keys(input, &operations, &is_unexplained));
     let mut seen = BTreeSet::new();
     found.retain(|(operation, ..)| seen.insert(error_of(operation).map(identity_of)));
@@ -169,55 +160,18 @@ fn possible_conflicts(input: &Input<'_>, operations: &[TimedOperation<'_>]) -> B
     conflicts
 }
 
-/// The times in which errors are explained, in ascending order and without overlaps.
-struct Disturbances(Vec<Range<u64>>);
-
-impl Disturbances {
-    fn of(input: &Input<'_>, operations: &[TimedOperation<'_>]) -> Disturbances {
-        let of_faults = input.faults.iter().filter_map(|fault| {
-            let (start, end) = (fault.install_began()?, fault.healed_time.unwrap_or(u64::MAX));
-            Some(start..end.saturating_add(end.saturating_sub(start).max(AFTERMATH_MIN)))
-        });
-        let elections = election_times(&input.facts.roles).into_iter().map(|time| time..time);
-        let succeeded = operations.iter().filter(|it| it.outcome() == EventKind::Ok);
-        let slow = succeeded.filter_map(|it| Some(it.start()..it.end()?));
-        let slow = slow.filter(|it| it.end.saturating_sub(it.start) >= SLOW);
-        let widened =
-            |margin| move |it: Range<u64>| it.start.saturating_sub(margin)..it.end + margin;
-        let others =
-            elections.map(widened(ELECTION_MARGIN)).chain(slow.map(widened(OVERLOAD_MARGIN)));
-        let mut all = Vec::from_iter(of_faults.chain(others));
-        all.sort_by_key(|it| it.start);
-        all.dedup_by(|later, earlier| {
-            let overlaps = later.start <= earlier.end;
-            if overlaps {
-                earlier.end = earlier.end.max(later.end);
-            }
-            overlaps
-        });
-        Disturbances(all)
-    }
-
-    /// The number of the calm period that contains all of `operation`.
-    fn calm(&self, operation: &TimedOperation<'_>) -> Option<usize> {
-        let (start, end) = (operation.invocation.time, operation.end()?);
-        let next = self.0.partition_point(|it| it.end < start);
-        self.0.get(next).is_none_or(|it| end < it.start).then_some(next)
-    }
-}
-
 /// The errors between two successes of the same node and kind of request in one calm period, if there are enough.
 /// Errors without a success between them count once.
 fn relapses<'a>(
     input: &Input<'_>,
-    calm: &[(usize, &'a TimedOperation<'a>)],
+    calm: &[Calm<'a>],
     is_unexplained: &dyn Fn(&TimedOperation<'_>) -> bool,
 ) -> Vec<Found<'a>> {
     let stale = stale_connections(calm);
     // For each series that has had a success: its first error since, and when it last failed.
     let mut series = BTreeMap::<_, (Option<&TimedOperation<'_>>, u64)>::new();
     let mut by_period = BTreeMap::<usize, Vec<&TimedOperation<'_>>>::new();
-    for &(period, operation) in calm {
+    for &Calm { period, operation, .. } in calm {
         let (node, invocation) = (operation.node(), operation.invocation);
         let name = (period, node, &invocation.f, (input.is_read)(invocation));
         if operation.outcome() == EventKind::Ok {
@@ -251,11 +205,11 @@ fn relapses<'a>(
 
 /// The indexes of the errors that may come from a connection which the node had closed: those of a process that was
 /// not just served in this calm period, or was idle for longer than any connection to its node is seen to last.
-fn stale_connections(calm: &[(usize, &TimedOperation<'_>)]) -> BTreeSet<u64> {
+fn stale_connections(calm: &[Calm<'_>]) -> BTreeSet<u64> {
     let mut served_at = BTreeMap::new();
     let mut longest_idle = BTreeMap::new();
     let mut errors = Vec::new();
-    for &(period, operation) in calm {
+    for &Calm { period, operation, .. } in calm {
         let connection = (period, operation.node(), operation.process);
         let idle =
             served_at.remove(&connection).map(|at| operation.invocation.time.saturating_sub(at));
@@ -272,61 +226,51 @@ fn stale_connections(calm: &[(usize, &TimedOperation<'_>)]) -> BTreeSet<u64> {
     errors.into_iter().map(|(it, _)| it.invocation.index).collect()
 }
 
-/// The first error of each long outage between two successes of the same node and kind of request in one calm period.
-/// Timeouts do not count, because a busy machine causes those.
+/// The first error of each long outage of one node and kind of request. The node must have served that kind in its
+/// present role. After a fault it may still be recovering, so it must also have served a read since, or a change.
 fn outages<'a>(
     input: &Input<'_>,
-    calm: &[(usize, &'a TimedOperation<'a>)],
+    calm: &[Calm<'a>],
     is_unexplained: &dyn Fn(&TimedOperation<'_>) -> bool,
 ) -> Vec<Found<'a>> {
-    let mut refusals = BTreeMap::<_, Vec<&TimedOperation<'_>>>::new();
-    let mut all = Vec::new();
-    for &(period, operation) in calm {
-        let invocation = operation.invocation;
-        let name = (period, operation.node(), &invocation.f, (input.is_read)(invocation));
-        if operation.outcome() != EventKind::Ok {
-            let counts = is_prompt(operation) && is_unexplained(operation);
-            refusals.entry(name).and_modify(|all| all.extend(counts.then_some(operation)));
-        } else if let Some(refused) = refusals.insert(name, Vec::new()) {
-            all.extend(as_outage(&refused, OUTAGE, "its node refused"));
-        }
-    }
-    all
-}
-
-/// The first error of each long time after a success in which no node served a kind of request. Requests that may wait
-/// for another client, like that for a lock, do not count.
-fn stalls<'a>(
-    input: &Input<'_>,
-    calm: &[(usize, &'a TimedOperation<'a>)],
-    is_unexplained: &dyn Fn(&TimedOperation<'_>) -> bool,
-) -> Vec<Found<'a>> {
+    let (mut offered, mut recovered) = (BTreeSet::new(), BTreeSet::new());
     let mut open = BTreeMap::<_, Vec<&TimedOperation<'_>>>::new();
-    let mut ended = Vec::new();
-    for &(period, operation) in calm.iter().filter(|it| !continues_session(&it.1.invocation.f)) {
-        let name = (period, &operation.invocation.f, (input.is_read)(operation.invocation));
+    let mut all = Vec::new();
+    for &Calm { operation, period, leads } in calm {
+        let (node, f) = (operation.node(), &operation.invocation.f);
+        let is_read = (input.is_read)(operation.invocation);
+        let (offer, recovery) = ((node, leads, f, is_read), (period, node, is_read));
         if error_of(operation).is_none_or(refusal::is_correct) {
-            ended.extend(open.insert(name, Vec::new()).filter(|errors| !errors.is_empty()));
-        } else if is_unexplained(operation) {
-            open.entry(name).and_modify(|errors| errors.push(operation));
+            offered.insert(offer);
+            recovered.insert(recovery);
+            all.extend(open.remove(&(period, offer)));
+        } else if offered.contains(&offer)
+            && recovered.contains(&recovery)
+            && is_unexplained(operation)
+            // Such a request may wait for another client, as for a lock.
+            && (is_prompt(operation) || !continues_session(f))
+        {
+            open.entry((period, offer)).or_default().push(operation);
         }
     }
-    let least = if input.is_simulated { STALL_SIMULATED } else { STALL_REAL };
-    let all = ended.into_iter().chain(open.into_values());
-    all.filter_map(|errors| as_outage(&errors, least, "no node served")).collect()
+    // A cluster that has not recovered is a failure of its own.
+    all.extend(open.into_values().filter(|_| input.facts.recovery.is_some()));
+    let with_timeouts = if input.is_simulated { STALL_SIMULATED } else { STALL_REAL };
+    let judged = |errors: Vec<&'a TimedOperation<'a>>| {
+        let refusals = Vec::from_iter(errors.iter().copied().filter(|it| is_prompt(it)));
+        as_outage(&errors, with_timeouts).or_else(|| as_outage(&refusals, OUTAGE))
+    };
+    all.into_iter().filter_map(judged).collect()
 }
 
-/// The first of these `errors`, if they last for the time and reach the number in `least`. `deed` describes them.
-fn as_outage<'a>(
-    errors: &[&'a TimedOperation<'a>],
-    least: (u64, usize),
-    deed: &str,
-) -> Option<Found<'a>> {
+/// The first of these `errors`, if they last for the time and reach the number in `least`.
+fn as_outage<'a>(errors: &[&'a TimedOperation<'a>], least: (u64, usize)) -> Option<Found<'a>> {
     let (first, last) = errors.first().zip(errors.last())?;
     let length = last.invocation.time - first.invocation.time;
     (length >= least.0 && errors.len() >= least.1).then(|| {
         let evidence = format!(
-            "From A on, {deed} this kind of request for {}, without a fault, an election or an overload.",
+            "From A on, its node served no request of this kind for {}, without a fault, an election or \
+             an overload.",
             words::duration(length)
         );
         (*first, LONG_OUTAGE, evidence)

@@ -65,6 +65,12 @@ pub(super) fn is_failure(entry: &Entry, expected: &Expected, rules: &LogRules) -
             !(expected.is_after_disk_fault(*offset)
                 && expected.gave_up.iter().any(|process| process.contains(offset)))
         }
+        // Python reports a signal in this way. The exit is judged by itself.
+        Some(Alarm::Exception)
+            if class_of(exception_in(&entry.first.text)) == "KeyboardInterrupt" =>
+        {
+            false
+        }
         Some(Alarm::Exception | Alarm::ThreadException) => !is_lost_connection(entry),
         Some(_) => true,
     };

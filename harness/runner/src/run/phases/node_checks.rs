@@ -3,7 +3,6 @@
 use nemesis::record::FaultRecord;
 use report::checklist::{CLIENTS, CLUSTER, ENDS, REPLICAS, SERVING, TERMS};
 use report::results::RunFacts;
-use systems::setup::processes::is_refusal_of_sessions;
 use workloads::checker::Check;
 use workloads::history::Event;
 
@@ -14,7 +13,7 @@ use super::recording::Running;
 use super::unused_disks::{self, DataInMemory};
 use super::{client_programs, control, one_cluster, terms, versions};
 use crate::run::judging::serving;
-use crate::run::nodes::cluster::Timeline;
+use crate::run::nodes::cluster::{Cluster, Timeline};
 use crate::run::nodes::replicas;
 use crate::run::prepare::resolved::ResolvedRun;
 use crate::run::watchers::replica_watch::ReplicaWatch;
@@ -64,7 +63,7 @@ pub(super) async fn check_nodes(mut run: Running<'_>, earlier: Earlier<'_>) -> C
         checks.push(client_programs::check(&events, &dispatched.faults, facts.end));
     }
     if checklist.has(SERVING) {
-        checks.push(check_serving(options, &events, &dispatched.faults, &facts));
+        checks.push(check_serving(options, cluster, &events, &dispatched.faults, &facts));
     }
     if let Some(results) = run.source.check_results(options, &events, &dispatched.faults) {
         checks.insert(0, results);
@@ -101,6 +100,7 @@ pub(super) async fn check_nodes(mut run: Running<'_>, earlier: Earlier<'_>) -> C
 
 fn check_serving(
     options: &ResolvedRun,
+    cluster: &Cluster,
     events: &[Event],
     faults: &[FaultRecord],
     facts: &RunFacts,
@@ -109,10 +109,17 @@ fn check_serving(
     let effects =
         Vec::from_iter(options.parts.iter().map(|part| adapter_file.effects(part.workload.name)));
     let is_read = &|it: &Event| effects.iter().any(|effects| effects.only_reads(&it.f, &it.value));
-    let is_declared =
-        &|error: &str| adapter_file.expects_error(error) || is_refusal_of_sessions(error);
-    let is_simulated = options.spec.is_simulated();
-    serving::check(&serving::Input { events, faults, facts, is_simulated, is_read, is_declared })
+    let is_declared = &|error: &str| adapter_file.expects_error(error);
+    let (journal, is_simulated) = (&cluster.events(), options.spec.is_simulated());
+    serving::check(&serving::Input {
+        events,
+        faults,
+        facts,
+        journal,
+        is_simulated,
+        is_read,
+        is_declared,
+    })
 }
 
 /// The checks of the sampled roles and of the logs.

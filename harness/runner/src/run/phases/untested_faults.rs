@@ -13,6 +13,7 @@ use report::words;
 use workloads::history::{Event, EventKind};
 
 use crate::failure::without_numbers;
+use crate::run::judging::serving::AFTERMATH_MIN;
 
 /// A shorter fault counts only if an operation began under it, or if it ended processes.
 const LENGTH_MIN: Duration = Duration::from_millis(100);
@@ -22,8 +23,6 @@ const AFTER_RESTART: u64 = 1_000_000_000;
 
 /// Nanoseconds by which a fault must at least slow the answers of a node, beside doubling their latency.
 const SLOWDOWN_MIN: u64 = 5_000_000;
-/// Nanoseconds after the heal of another fault in which errors may still be that fault's.
-const AFTERMATH: u64 = 2_000_000_000;
 const NO_EFFECT: &str = "clients saw no errors or slower answers; if the fault works, give its [[fault]] a \
                          command that succeeds only while it acts: `probe = [...]`";
 
@@ -101,7 +100,7 @@ fn was_seen_by_clients(
     for operation in operations.iter().filter(|it| it.completion.is_some()) {
         let [before, during] =
             series.entry((operation.node(), &operation.invocation.f)).or_default();
-        let mut met = injected().filter(|it| overlaps(operation, it, AFTERMATH));
+        let mut met = injected().filter(|it| overlaps(operation, it, AFTERMATH_MIN));
         if !injected().any(|it| it.had_begun_by(operation.end().unwrap_or(u64::MAX))) {
             before.push(operation);
         } else if overlaps(operation, fault, 0) && met.all(|it| it.index == fault.index) {

@@ -48,14 +48,6 @@ impl ResolvedRun {
         })
     }
 
-    /// Whether a node must end on the SIGTERM at the end of the run. The first process of a container usually ignores
-    /// the signal. A node may also wait for the connections of a built-in protocol, which stay open.
-    pub(in crate::run) fn judges_final_stop(&self) -> bool {
-        self.spec.control.is_none()
-            && self.traits().has_client_programs
-            && !self.adapter_file().has_node_image()
-    }
-
     fn required_checks(&self) -> Vec<String> {
         if self.spec.control.is_some() {
             return [CONTROL, COMPLETE, CRASH].map(str::to_owned).into();

@@ -428,8 +428,16 @@ fn settings(spec: &RunSpec, adapter_file: &Adapter) -> Result<Settings, BadUsage
              hint: settings for a running cluster: {known}"
         )));
     }
-    Settings::parse(text, adapter_file.settings())
-        .map_err(|error| BadUsage(format!("--settings: {error}")))
+    let settings = Settings::parse(text, adapter_file.settings())
+        .map_err(|error| BadUsage(format!("--settings: {error}")))?;
+    match adapter_file.unused_setting(&settings) {
+        None => Ok(settings),
+        Some(name) => Err(BadUsage(format!(
+            "--settings: no template of the adapter file uses {name}, so its value would change nothing\n\
+             hint: pass {{{{ settings.{} }}}} to your nodes or your client",
+            name.replace('-', "_")
+        ))),
+    }
 }
 
 /// The workloads of `--workload`, if they can run together.

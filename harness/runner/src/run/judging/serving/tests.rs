@@ -1,5 +1,8 @@
-use record::FaultOutcome;
-use report::fixtures;
+use std::ops::Range;
+
+use record::{FaultOutcome, NodeId};
+use report::fixtures::{self, Op};
+use report::results::{NodeRole, RoleSample};
 use workloads::history::{Process, Value};
 
 use super::*;
@@ -40,6 +43,7 @@ fn anomalies_of(
         events,
         faults,
         facts,
+        journal: &[],
         is_simulated: true,
         is_read: &|_| f == "read",
         is_declared,
@@ -106,4 +110,70 @@ fn a_refused_cas_is_an_error_only_if_its_client_marks_a_correct_no() {
     assert_eq!(anomalies_of("add", &[], plain), [RELAPSE]);
     let marking = |number| plain(number).or((number == 1).then_some(refusal::OTHER_VALUE));
     assert_eq!(anomalies_of("cas", &[], marking), [RELAPSE]);
+}
+
+/// Judges a simulated run of 20 s without faults. `operation` gives the function, the latency in milliseconds and the
+/// outcome of the operation at each multiple of 250 ms. The node leads until the second `leads_until`.
+fn fails(leads_until: u64, operation: impl Fn(u64) -> (&'static str, u64, EventKind)) -> bool {
+    let operations = Vec::from_iter((0..80).map(|number| {
+        let (f, latency, outcome) = operation(number);
+        Op {
+            process: if latency < 250 { 0 } else { number + 1 },
+            f,
+            start: number * 250,
+            latency,
+            outcome,
+        }
+    }));
+    let events = fixtures::history(&operations);
+    let sample = |second: u64| {
+        let role = if second < leads_until { "leader" } else { "follower" }.to_owned();
+        let nodes = [(NodeId(1), NodeRole { role, term: 1, committed: None })].into();
+        RoleSample { time: second * SECOND, nodes }
+    };
+    let facts = &RunFacts {
+        roles: (0..20).map(sample).collect(),
+        final_heal: Some(30 * SECOND),
+        recovery: Some(0),
+        ..RunFacts::default()
+    };
+    let input = Input {
+        events: &events,
+        faults: &[],
+        facts,
+        journal: &[],
+        is_simulated: true,
+        is_read: &|event| event.f == "read",
+        is_declared: &|_| false,
+    };
+    check(&input).verdict == Verdict::Invalid
+}
+
+#[test]
+fn a_node_must_keep_serving_what_it_has_served_in_its_role() {
+    use EventKind::{Fail, Info, Ok};
+    let from = |first, latency, outcome| {
+        move |number: u64| match number % 2 {
+            0 => ("read", 1, Ok),
+            _ if number < first => ("write", 1, Ok),
+            _ => ("write", latency, outcome),
+        }
+    };
+    assert!(fails(20, from(20, 1, Fail)) && fails(20, from(20, 2_000, Info)));
+    assert!(!fails(5, from(20, 1, Fail)), "the node has stepped down");
+    assert!(!fails(20, from(0, 1, Fail)), "the node never took writes");
+}
+
+#[test]
+fn only_answers_that_are_slower_than_usual_show_an_overload() {
+    let with_writes_of = |first: u64| {
+        move |number: u64| match number % 6 {
+            _ if number == 1 => ("write", first, EventKind::Ok),
+            1 | 3 | 5 => ("write", 600, EventKind::Ok),
+            0 => ("read", 1, EventKind::Fail),
+            _ => ("read", 1, EventKind::Ok),
+        }
+    };
+    assert!(fails(20, with_writes_of(600)));
+    assert!(!fails(20, with_writes_of(5)));
 }

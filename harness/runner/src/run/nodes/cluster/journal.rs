@@ -88,7 +88,7 @@ impl Cluster {
     }
 
     /// All events so far.
-    pub(super) fn events(&self) -> Vec<NodeEvent> {
+    pub(in crate::run) fn events(&self) -> Vec<NodeEvent> {
         self.journal.events.lock().clone()
     }
 

@@ -1,0 +1,124 @@
+//! The calm periods of a run: the times without a fault, an election, an overload or a node that is down. Pure.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use report::operations::TimedOperation;
+use workloads::history::EventKind;
+
+use super::{Input, SECOND, SLOW};
+use crate::node_journal::Change;
+
+/// Minimum time after a heal or a start in which errors are explained. A longer fault explains them for as long again,
+/// because TCP and clients back off.
+pub(in crate::run) const AFTERMATH_MIN: u64 = 2 * SECOND;
+/// Time before and after a change of roles in which it explains errors.
+const ELECTION_MARGIN: u64 = SECOND;
+/// The same for a slow answer.
+const OVERLOAD_MARGIN: u64 = SECOND / 10;
+/// A slow answer shows an overload only if it took this many times as long as the fastest of its function.
+const SLOWDOWN_MIN: u64 = 4;
+
+/// An operation that lies within one calm period.
+pub(super) struct Calm<'a> {
+    pub(super) operation: &'a TimedOperation<'a>,
+    /// The number of the period.
+    pub(super) period: usize,
+    /// Whether its node had last claimed to lead.
+    pub(super) leads: bool,
+}
+
+/// The `operations` that no disturbance overlaps, in their order.
+pub(super) fn operations<'a>(
+    input: &Input<'_>,
+    operations: &'a [TimedOperation<'a>],
+) -> Vec<Calm<'a>> {
+    let roles = Roles::of(input);
+    let widened = |margin| move |it: Range<u64>| it.start.saturating_sub(margin)..it.end + margin;
+    let mut disturbances = Vec::from_iter(outages(input).map(|it| {
+        it.start..it.end.saturating_add(it.end.saturating_sub(it.start).max(AFTERMATH_MIN))
+    }));
+    disturbances.extend(roles.changes.iter().cloned().map(widened(ELECTION_MARGIN)));
+    disturbances.extend(overloads(operations).map(widened(OVERLOAD_MARGIN)));
+    disturbances.sort_by_key(|it| it.start);
+    disturbances.dedup_by(|later, earlier| {
+        let overlaps = later.start <= earlier.end;
+        if overlaps {
+            earlier.end = earlier.end.max(later.end);
+        }
+        overlaps
+    });
+    let calm = |operation: &'a TimedOperation<'a>| {
+        let (start, end) = (operation.invocation.time, operation.end()?);
+        let period = disturbances.partition_point(|it| it.end < start);
+        let leads = operation.node().is_some_and(|node| roles.leads(node, start));
+        let is_calm = disturbances.get(period).is_none_or(|it| end < it.start);
+        is_calm.then_some(Calm { operation, period, leads })
+    };
+    operations.iter().filter_map(calm).collect()
+}
+
+/// The times of the faults, and those in which a node had exited. The check `crash` judges an exit.
+fn outages(input: &Input<'_>) -> impl Iterator<Item = Range<u64>> {
+    let of_faults = input
+        .faults
+        .iter()
+        .filter_map(|fault| Some(fault.install_began()?..fault.healed_time.unwrap_or(u64::MAX)));
+    let exits =
+        input.journal.iter().enumerate().filter(|(_, it)| matches!(it.change, Change::Exited(_)));
+    let of_exits = exits.filter_map(|(position, exit)| {
+        let mut later = input.journal[position..].iter().filter(|it| it.node == exit.node);
+        let start = later.find(|it| matches!(it.change, Change::Started));
+        Some(exit.time?..start.and_then(|it| it.time).unwrap_or(u64::MAX))
+    });
+    of_faults.chain(of_exits)
+}
+
+/// The times of the successful operations that were slow, also for their function.
+fn overloads(operations: &[TimedOperation<'_>]) -> impl Iterator<Item = Range<u64>> {
+    let succeeded = || {
+        let all = operations.iter().filter(|it| it.outcome() == EventKind::Ok);
+        all.filter_map(|it| Some((&it.invocation.f, it.start()..it.end()?)))
+    };
+    let latency = |time: &Range<u64>| time.end.saturating_sub(time.start);
+    let mut fastest = BTreeMap::new();
+    for (f, time) in succeeded() {
+        let least = fastest.entry(f).or_insert(u64::MAX);
+        *least = latency(&time).min(*least);
+    }
+    let slow =
+        succeeded().filter(move |(f, time)| latency(time) >= SLOW.max(fastest[f] * SLOWDOWN_MIN));
+    slow.map(|(_, time)| time)
+}
+
+/// What the samples say about who leads. A node that does not answer keeps its role.
+struct Roles {
+    /// For each node, the times from which it claimed to lead or not to lead.
+    claims: BTreeMap<String, Vec<(u64, bool)>>,
+    /// The times between two answers of a node in which it has begun or ceased to lead.
+    changes: Vec<Range<u64>>,
+}
+
+impl Roles {
+    fn of(input: &Input<'_>) -> Roles {
+        let mut roles = Roles { claims: BTreeMap::new(), changes: Vec::new() };
+        let mut latest = BTreeMap::new();
+        for sample in &input.facts.roles {
+            for (node, role) in &sample.nodes {
+                let leads = role.is_leader();
+                let before = latest.insert(node, (sample.time, leads));
+                if before.is_none_or(|(_, led)| led != leads) {
+                    roles.claims.entry(node.to_string()).or_default().push((sample.time, leads));
+                    roles.changes.extend(before.map(|(time, _)| time..sample.time));
+                }
+            }
+        }
+        roles
+    }
+
+    fn leads(&self, node: &str, time: u64) -> bool {
+        let claims = self.claims.get(node).map_or(&[][..], Vec::as_slice);
+        let known = claims.partition_point(|(since, _)| *since <= time);
+        claims.get(known.saturating_sub(1)).is_some_and(|(_, leads)| *leads)
+    }
+}
