@@ -24,7 +24,7 @@ use crate::plan::PlannedFault;
 use crate::quiet::{self, QuietPeriods};
 use crate::record::{FaultOutcome, FaultRecord, OPTIONAL};
 
-/// Minimum time between the planned end of an episode and the start of the next one.
+/// The usual minimum time between the planned end of an episode and the start of the next one.
 pub const EPISODE_GAP: Duration = Duration::from_millis(500);
 
 /// The parameter of a record with the nanoseconds by which its episode was postponed.
@@ -135,8 +135,9 @@ impl Sequence {
         sequence
     }
 
-    /// The sequence of a plan in episodes. The step at the position `ending` begins one of its own.
-    pub fn in_episodes(plan: &[PlannedFault], ending: Option<usize>) -> Sequence {
+    /// The sequence of a plan in episodes. Steps less than `gap` apart share one, but the step at the position
+    /// `ending` begins one of its own.
+    pub fn in_episodes(plan: &[PlannedFault], gap: Duration, ending: Option<usize>) -> Sequence {
         let mut starts: Vec<Duration> = Vec::new();
         for planned in plan {
             let before = starts.last().copied().filter(|_| names_same(&planned.fault.variant()));
@@ -153,7 +154,7 @@ impl Sequence {
             if start >= next_from || ending == Some(position) {
                 episodes.push(Episode { start, kinds: Vec::new() });
             }
-            next_from = next_from.max(start + (planned.stop - planned.start) + EPISODE_GAP);
+            next_from = next_from.max((start + (planned.stop - planned.start)).saturating_add(gap));
             let latest = episodes.len() - 1;
             episode_of[position] = latest;
             if !episodes[latest].kinds.contains(&planned.kind.name) {

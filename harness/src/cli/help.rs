@@ -88,6 +88,7 @@ const RUN_OPTIONS: &[Group] = &[
             "disk_model",
             "steps",
             "ending",
+            "mixed",
         ],
     },
     Group {
@@ -127,6 +128,7 @@ const RUN_OPTIONS: &[Group] = &[
             "vary_load",
             "episodes",
             "await_recovery",
+            "episode_gap",
             "first_start",
             "paced",
             "spares",

@@ -28,13 +28,13 @@ fn faults_of_kind<'a>(
 }
 
 /// The search behind [`conclusive_seed`]; `None` if no tried seed is suitable. Any seed suits a run
-/// that has a scenario, or that requests all faults.
+/// that has a scenario, that is mixed, or that requests all faults.
 fn first_seed(spec: &RunSpec, seed: u64) -> Option<u64> {
     // The run itself reports wrong options.
     let Ok(kinds) = parse_faults(&spec.faults) else { return Some(seed) };
     let cluster = ClusterShape { nodes: spec.nodes, keep_quorum: spec.keep_quorum };
     let is_possible = kinds.iter().all(|kind| !(kind.variants)(cluster).is_empty());
-    if is_all(&kinds) || spec.scenario.is_some() || !is_possible {
+    if is_all(&kinds) || spec.scenario.is_some() || spec.mixed.is_some() || !is_possible {
         return Some(seed);
     }
     (seed..).take(SEEDS_TRIED_MAX).find(|&candidate| match drawn_plan(&kinds, spec, candidate) {

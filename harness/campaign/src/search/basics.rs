@@ -1,75 +1,90 @@
-//! The runs with which every search begins: each class of fault once, in a small run of its own. Pure.
+//! The fixed list of short runs with which every search begins: each class of fault once, and maintenance with an
+//! outage and with a power loss. Pure.
 //!
-//! Random runs would leave some classes out for a long time, and their findings would be larger.
+//! Random runs would leave some of these out for a long time, and their findings would be larger.
 
-use std::collections::BTreeSet;
+use self::Basic::{AllNodes, BeforePowerLoss, DuringOutage, OneKind, Outage};
+use super::chain::faults::{COMMAND, SNAPSHOT};
 
 /// One of the first runs of a search.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Basic {
-    /// Has only faults of this kind, one at a time.
+    /// Has a few outages of this kind, one at a time. The first hits the leader, and measures the failover.
+    Outage(&'static str),
+    /// Has one fault of this kind, or each command once.
     OneKind(&'static str),
     /// Has one crash of this kind on all nodes, after which the final reads must show every acknowledged write.
     AllNodes(&'static str),
+    /// Has the first kind of fault as maintenance, while a node has the second.
+    DuringOutage(&'static str, &'static str),
+    /// Has this kind of fault as maintenance, and then all nodes lose power.
+    BeforePowerLoss(&'static str),
 }
 
-/// These runs come before all others, because they find the most common defects, and measure the failover.
-pub(super) const FIRST: [&[Basic]; 5] = [
-    &[OneKind("partition")],
-    &[OneKind("kill")],
-    &[OneKind("pause")],
+/// The runs, each with its alternatives in the order of preference. The most common defects come first. Few systems
+/// claim to survive damaged files, so those come last.
+const ALL: [&[Basic]; 19] = [
+    &[Outage("partition")],
+    &[Outage("kill")],
+    &[Outage("pause")],
     &[AllNodes("kill")],
     &[AllNodes("power-loss")],
-];
-
-/// The remaining classes, each with its kinds in the order of preference. Few systems claim to survive damaged files,
-/// so those come last.
-pub(super) const FURTHER: [&[Basic]; 10] = [
     &[OneKind("restart"), OneKind("rolling-restart")],
-    &[OneKind("disk-full")],
-    &[OneKind("disk-error")],
-    &[OneKind("snapshot")],
+    &[OneKind(SNAPSHOT)],
+    &[OneKind(COMMAND)],
+    &[DuringOutage(SNAPSHOT, "kill"), DuringOutage(SNAPSHOT, "partition")],
+    &[DuringOutage(COMMAND, "kill"), DuringOutage(COMMAND, "partition")],
+    &[BeforePowerLoss(SNAPSHOT)],
+    &[BeforePowerLoss(COMMAND)],
     &[OneKind("transfer")],
     &[OneKind("membership"), OneKind("wipe")],
-    &[OneKind("command")],
+    &[OneKind("disk-full")],
+    &[OneKind("disk-error")],
     &[OneKind("clock-jump"), OneKind("clock-drift"), OneKind("clock-strobe")],
     &[OneKind("client-pause")],
     &[OneKind("corrupt-file")],
 ];
 
-use Basic::{AllNodes, OneKind};
-
 impl Basic {
-    pub(super) fn kind(self) -> &'static str {
-        let (OneKind(kind) | AllNodes(kind)) = self;
-        kind
+    /// The kinds of fault that must take effect in the run.
+    pub(super) fn kinds(self) -> Vec<&'static str> {
+        match self {
+            Outage(kind) | OneKind(kind) | AllNodes(kind) => vec![kind],
+            DuringOutage(task, outage) => vec![task, outage],
+            BeforePowerLoss(task) => vec![task, "power-loss"],
+        }
     }
 
-    /// The name under which a search stores that it has made this run.
+    /// The name that summaries show, and under which a search stores that it has made this run.
     pub(super) fn name(self) -> String {
         match self {
-            OneKind(kind) => kind.to_owned(),
+            Outage(kind) | OneKind(kind) => kind.to_owned(),
             AllNodes(kind) => format!("{kind} all"),
+            DuringOutage(task, outage) => format!("{task} during {outage}"),
+            BeforePowerLoss(task) => format!("{task} before power-loss"),
         }
     }
 }
 
-/// The first of these runs that is possible with these `kinds` of fault, and that was not `made` yet.
-pub(super) fn next(runs: &[&[Basic]], kinds: &[&str], made: &BTreeSet<String>) -> Option<Basic> {
-    let open = runs.iter().filter(|options| options.iter().all(|it| !made.contains(&it.name())));
-    open.flat_map(|options| options.iter().copied()).find(|basic| kinds.contains(&basic.kind()))
+/// The runs that are possible with these `kinds` of fault and this number of nodes, in their order.
+pub(super) fn list(kinds: &[&str], nodes: u16) -> Vec<Basic> {
+    let is_possible = |basic: &Basic| {
+        basic.kinds().iter().all(|kind| kinds.contains(kind))
+            && (nodes >= 3 || !matches!(basic, DuringOutage(..)))
+    };
+    ALL.iter().filter_map(|options| options.iter().copied().find(is_possible)).collect()
 }
 
 #[cfg(test)]
 #[test]
 fn the_first_runs_have_every_class_of_fault() {
+    use std::collections::BTreeSet;
+
     use nemesis::FaultClass;
     let kinds = Vec::from_iter(nemesis::fault::FAULTS.iter().map(|kind| kind.name));
-    let (mut made, mut classes) = (BTreeSet::new(), BTreeSet::new());
-    while let Some(basic) = next(&FIRST, &kinds, &made).or_else(|| next(&FURTHER, &kinds, &made)) {
-        made.insert(basic.name());
-        classes.insert(FaultClass::of(basic.kind()));
-    }
-    assert_eq!(classes, kinds.iter().map(|kind| FaultClass::of(kind)).collect());
-    assert_eq!(made.len(), FIRST.len() + FURTHER.len());
+    let classes = |kinds: &[&str]| BTreeSet::from_iter(kinds.iter().map(|it| FaultClass::of(it)));
+    let all = list(&kinds, 3);
+    assert_eq!(classes(&Vec::from_iter(all.iter().flat_map(|it| it.kinds()))), classes(&kinds));
+    assert_eq!(BTreeSet::from_iter(all.iter().map(|it| it.name())).len(), ALL.len());
+    assert_eq!(list(&["kill", COMMAND], 1), [Outage("kill"), AllNodes("kill"), OneKind(COMMAND)]);
 }

@@ -110,7 +110,7 @@ pub fn confirm(runs: &ChildRuns, question: &Question<'_>) -> anyhow::Result<Conf
             common,
             without: Vec::new(),
         }),
-        corpus: Corpus::default(),
+        corpus: Corpus::mature(),
         result: Confirmed { account, failed_runs: Vec::new() },
     });
     let limits =
@@ -195,8 +195,12 @@ impl Confirmer<'_> {
         let job = self.search.next(&mut self.corpus, self.question.spec.world, Duration::MAX);
         // The load and the settings stay as they were recorded.
         let drawn = &job.spec;
-        let recorded =
-            RunSpec { near: None, observe: drawn.observe.clone(), ..self.question.spec.clone() };
+        let recorded = RunSpec {
+            near: None,
+            observe: drawn.observe.clone(),
+            episode_gap: drawn.episode_gap,
+            ..self.question.spec.clone()
+        };
         let spec = recorded
             .seed(job.seed)
             .nodes(drawn.nodes)

@@ -10,22 +10,22 @@ use rand::seq::IndexedMutRandom;
 use rand_chacha::ChaCha8Rng;
 use report::recorded_run::RecordedRun;
 use runner::failure::Failure;
+use runner::run::World;
 use runner::scenario::BegunStep;
 use serde::{Deserialize, Serialize};
 use tracer::events::Observed;
 
-use super::basics::Basic;
+use super::basics::{self, Basic};
 use super::chain::Survey;
 use super::chain::faults::{self, Choice};
 use super::coverage::Coverage;
-use super::draw::HEAVY_LOAD;
+use super::draw::{HEAVY_LOAD, MATURE};
 use super::function_coverage::FunctionCoverage;
 use super::load;
 use super::measured::Measured;
 use super::sites::{Sites, Source};
 use super::space::Space;
 use super::steering::{Seen, Steering};
-use super::storms::Storms;
 use super::strategy::Started;
 use super::switches::{Kind, Pairs, Switch};
 use crate::outcome::GeneratedCase;
@@ -56,16 +56,20 @@ pub(super) struct Corpus {
     /// Number of test cases that were generated.
     pub(super) trials: u64,
 
-    /// Number of those test cases that had a schedule of episodes, and (below) of those with a long outage.
+    /// Number of those test cases that had episodes and were no basic runs, and (below) of those with a long outage.
     pub(super) chains: u64,
     pub(super) outages: u64,
-    /// The names of the basic runs that were made.
+    /// The names of the basic runs whose faults have taken effect.
     #[serde(rename = "kinds_tried_alone")]
     pub(super) basics: BTreeSet<String>,
-    pub(super) survey: Survey,
-    /// The statistics of election storms. Not saved, because the binaries may change between commands.
+    /// The names of the basic runs that this command has started. The next command retries those without effect.
     #[serde(skip)]
-    pub(super) storms: Storms,
+    started_basics: BTreeSet<String>,
+    pub(super) survey: Survey,
+    /// Whether a cluster failed to start with more nodes than the other runs have. Not saved, because the binaries may
+    /// change between commands.
+    #[serde(skip)]
+    pub(super) needs_few_nodes: bool,
     pub(super) pairs: Pairs,
     pub(super) steering: Steering,
     /// The classes of fault that most runs leave out.
@@ -80,6 +84,19 @@ pub(super) struct Corpus {
 }
 
 impl Corpus {
+    /// The start of a search that aims at injection points as often as a long search does.
+    pub(super) fn mature() -> Corpus {
+        Corpus { chains: MATURE, ..Corpus::default() }
+    }
+
+    /// The next basic run in this execution mode; `None` once all have been started.
+    pub(super) fn next_basic(&self, space: &Space, world: World) -> Option<Basic> {
+        let is_open = |name| !self.basics.contains(&name) && !self.started_basics.contains(&name);
+        basics::list(&space.faults(world), space.nodes_max())
+            .into_iter()
+            .find(|it| is_open(it.name()))
+    }
+
     /// Adds the knowledge of another shard.
     pub(super) fn join(&mut self, other: Corpus) {
         self.coverage.join(other.coverage);
@@ -109,9 +126,9 @@ impl Corpus {
     /// Counts the choices of a run that starts.
     pub(super) fn count(&mut self, started: &Started) {
         let trial = &started.trial;
-        self.chains += u64::from(trial.spec.episodes && !started.chain.is_storm);
+        self.chains += u64::from(trial.spec.episodes && started.chain.basic.is_none());
         self.outages += u64::from(started.chain.has_outage);
-        self.basics.extend(started.chain.basic.map(Basic::name));
+        self.started_basics.extend(started.chain.basic.map(Basic::name));
         self.survey = started.chain.survey.unwrap_or(self.survey);
         self.pairs.add_planned(&started.freely_chosen_switches());
         for attempt in &started.chain.attempts {
@@ -132,9 +149,13 @@ impl Corpus {
     ) -> usize {
         let trial = &started.trial;
         // Slow links, and nodes that are still behind, would distort the times.
-        if !started.chain.is_storm {
+        if !started.chain.is_dense {
             self.measured.add_history(run);
         }
+        let has_acted =
+            |kind: &&str| run.faults.iter().any(|it| it.kind == *kind && it.was_injected());
+        let basic = started.chain.basic.filter(|basic| basic.kinds().iter().all(has_acted));
+        self.basics.extend(basic.map(Basic::name));
         let begun = BegunStep::all(&trial.spec.steps, &run.faults);
         for attempt in &started.chain.attempts {
             let has_opened = begun.iter().any(|begun| begun.step == attempt.step);

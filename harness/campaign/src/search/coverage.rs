@@ -66,12 +66,15 @@ pub(super) struct Gap<'a> {
 }
 
 impl Coverage {
+    /// Adds a run. Only one that `is_calm` can show that a kind of fault does not work, because a failure or a dense
+    /// schedule prevents faults too.
     pub(super) fn add(
         &mut self,
         workload: &str,
         faults: &[FaultRecord],
         roles: &[RoleSample],
         installed: &[(u64, NodeId)],
+        is_calm: bool,
     ) {
         let due = || faults.iter().filter(|fault| fault.reason.as_deref() != Some(NEVER_DUE));
         let with = |outcome| due().filter(move |fault| fault.outcome == outcome);
@@ -88,7 +91,7 @@ impl Coverage {
         let skipped: BTreeMap<_, _> = unconfirmed.map(|fault| (&fault.kind, fault)).collect();
         for (kind, fault) in skipped {
             let (runs, reason) = self.skipped.entry(kind.clone()).or_default();
-            *runs += 1;
+            *runs += u32::from(is_calm);
             *reason = fault.reason.clone().unwrap_or_else(|| "its effect was not seen".to_owned());
         }
         let span = |fault: &FaultRecord| fault.in_force().unwrap_or(0..u64::MAX);
@@ -227,7 +230,13 @@ mod tests {
             .journal
             .runs
             .push(crate::evaluation::tests::outcome("set", &["kill"], &[]).into());
-        state.corpus.coverage.add("set", &[fault("wipe", FaultOutcome::Indeterminate)], &[], &[]);
+        state.corpus.coverage.add(
+            "set",
+            &[fault("wipe", FaultOutcome::Indeterminate)],
+            &[],
+            &[],
+            true,
+        );
         assert_eq!(code(&state), 0);
         state.scope.faults = Some(vec!["kill".to_owned(), "wipe".to_owned()]);
         assert_eq!(code(&state), 2);
@@ -245,7 +254,7 @@ mod tests {
         let mut coverage = Coverage::default();
         for _ in 0..SKIPS_MAX {
             assert!(coverage.is_usable(kinds[3]));
-            coverage.add("set", &faults, &[], &[(1, NodeId(1))]);
+            coverage.add("set", &faults, &[], &[(1, NodeId(1))], true);
         }
         assert!(!coverage.is_usable(kinds[3]));
         let gaps = coverage.gaps(&kinds, &["set", "watch"]);

@@ -11,17 +11,18 @@ use rand_chacha::ChaCha8Rng;
 use runner::run::spec::{Ending, FinalReads, SpareClients};
 use runner::run::{RunSpec, World, combined};
 use runner::scenario::Step;
+use runner::scenario::mixed::EpisodeKind;
 use systems::ReadMode;
 
-use super::basics::{self, Basic};
+use super::basics::Basic;
 use super::chain::faults::{self, Choice};
 use super::chain::{self, Purpose, ScheduleInputs};
 use super::corpus::Corpus;
 use super::load;
 use super::measured::SLOW_FACTOR;
+use super::mixed::{self, Mixed, RATE_MIN};
 use super::plan::{Plan, Technique};
 use super::sites::{Sites, Window};
-use super::storms::{self, RATE_MIN};
 use super::strategy::Started;
 use super::switches::{Chooser, Kind, Offer, Switch, Switches};
 use crate::outcome::GeneratedCase;
@@ -33,13 +34,19 @@ const WITHOUT_TRIGGER: f64 = 0.75;
 /// Maximum number of workloads in a run, and (below) in a run that targets injection points.
 const WORKLOADS_MAX: usize = 4;
 const LEAN_WORKLOADS: usize = 2;
-/// One in this many runs has a long outage, beginning with the third run.
+/// After the basics, nearly all runs are dense mixed runs, which find bugs soonest. Other runs grow to their full
+/// shares within this many runs.
+pub(super) const MATURE: u64 = 40;
+/// The full share of the simulated runs that target injection points, and (below) of the others that are broad.
+const AIMED_SHARE: f64 = 0.45;
+const BROAD_SHARE: f64 = 0.45;
+/// One in this many runs after the basics has a long outage. Below: the number of runs before the first one.
 const OUTAGE_EVERY: u64 = 10;
-const FIRST_OUTAGE: u64 = 2;
+const FIRST_OUTAGE: u64 = 6;
 /// The lengths of the long outages in seconds, used in rotation. They outlast timeouts of 10, 15, 30 and 60 s.
 const OUTAGES: [u64; 6] = [18, 35, 13, 18, 13, 65];
-/// One in this many runs tests a failover limit, beginning with the second run. Below: its number of faults.
-const MINORITY_EVERY: u64 = 4;
+/// One in this many runs after the basics tests a failover limit, beginning with the first. Below: its number of faults.
+const MINORITY_EVERY: u64 = 6;
 const MINORITY_FAULTS: u32 = 5;
 /// Maximum number of client processes for a run with extra clients. Starting more would take most of its CPU time.
 const SPARED_PROCESSES_MAX: usize = 5;
@@ -47,7 +54,7 @@ const SPARED_PROCESSES_MAX: usize = 5;
 /// new process.
 const PROCESS_TIMEOUT: Duration = Duration::from_secs(6);
 
-/// The time between two samples of the roles in the first simulated runs, which measure the failover for storms.
+/// The time between two samples of the roles in the first simulated runs, which measure the failover for dense runs.
 const FINE_ROLE_INTERVAL: Duration = Duration::from_millis(60);
 
 pub(super) const HEAVY_LOAD: &str = "heavy";
@@ -97,7 +104,9 @@ impl<'a> Draw<'a> {
     /// numbers, but without one of the switches suspected of causing that failure.
     pub(super) fn run(&self, rng: &mut ChaCha8Rng) -> Started {
         let avoided = self.corpus.steering.switch_sets_to_avoid(rng);
-        let purpose = self.purpose(rng);
+        let mixed =
+            Mixed::draw(self.plan, self.world, &self.corpus.measured, self.is_dense(rng), rng);
+        let purpose = self.purpose(&mixed, rng);
         let numbers: u64 = rng.random();
         let without = |left_out: &Switches| {
             self.without(purpose, left_out, &mut rand::SeedableRng::seed_from_u64(numbers))
@@ -173,13 +182,16 @@ impl<'a> Draw<'a> {
                     .all(|switch| chooser.allows(&switch))
                 && parent.is_none_or(|parent| parent.kinds().contains(kind))
         });
+        let dense = match purpose {
+            Purpose::Mixed(mixed) if mixed.is_dense => Some(mixed),
+            _ => None,
+        };
         match purpose {
-            Purpose::Basic(basic) if usable.contains(&basic.kind()) => usable = vec![basic.kind()],
-            Purpose::Storm if !plan.has(Technique::Restarts) => {
-                usable.retain(|kind| FaultClass::of(kind) == Some(FaultClass::Outage));
+            Purpose::Basic(basic) if basic.kinds().iter().all(|kind| usable.contains(kind)) => {
+                usable = basic.kinds();
             }
             // Few systems claim to survive damaged files, so they wait for their basic run, which is the last.
-            _ if self.next_basic(&basics::FURTHER).is_some() => {
+            _ if corpus.next_basic(space, world).is_some() => {
                 usable.retain(|kind| FaultClass::of(kind) != Some(FaultClass::DamagedFile));
             }
             _ => {}
@@ -193,18 +205,18 @@ impl<'a> Draw<'a> {
                 vec![LIGHT.offer(3.0), REAL.offer(1.0)]
             }
             _ if world == World::Real => vec![REAL.offer(1.0)],
-            Purpose::Broad => vec![LIGHT.offer(2.0), HEAVY.offer(1.0)],
+            Purpose::Mixed(_) if dense.is_none() => vec![LIGHT.offer(2.0), HEAVY.offer(1.0)],
             _ => vec![LIGHT.offer(1.0)],
         };
         let size = chooser.take(&sizes, rng).unwrap_or(LIGHT);
-        let failover = match (purpose, corpus.measured.timed_failover()) {
-            (Purpose::Storm, Some(timed)) => timed,
+        let failover = match (dense, corpus.measured.timed_failover()) {
+            (Some(_), Some(timed)) => timed,
             _ if space.nodes(&trial.spec) > 1 => corpus.measured.failover(),
             _ => super::measured::FAILOVER_MIN,
         };
         let start = if world == World::Real { corpus.measured.start() } else { Duration::ZERO };
         let length = match purpose {
-            Purpose::Storm => storms::storm_duration(failover),
+            Purpose::Mixed(mixed) if mixed.is_dense => mixed.length(failover),
             Purpose::Minority(limit) => chain::minority::length(limit) * MINORITY_FAULTS,
             _ => size.length.max((failover + start) * SLOW_FACTOR),
         };
@@ -212,17 +224,16 @@ impl<'a> Draw<'a> {
             let outage =
                 if let Purpose::Outage(outage) = purpose { outage } else { Duration::ZERO };
             self.set_load(&mut trial.spec, Size { length: length.max(outage), ..size });
-            self.add_exposures(&mut trial.spec, &usable, &chooser, rng);
+            self.add_exposures(&mut trial.spec, dense, &usable, &chooser, rng);
         }
         match purpose {
-            Purpose::Storm => {
-                let has_backlog = plan.has(Technique::Backlog) && rng.random_ratio(1, 6);
-                storms::set_load(&mut trial.spec, space, &corpus.measured, has_backlog);
+            Purpose::Mixed(mixed) if mixed.is_dense => {
+                mixed.set_load(&mut trial.spec, space, &corpus.measured, failover);
             }
             Purpose::Basic(_) => {
                 trial.spec.ending = Ending::None;
                 let times_failover =
-                    matches!(purpose, Purpose::Basic(Basic::OneKind("partition" | "pause")));
+                    matches!(purpose, Purpose::Basic(Basic::Outage("partition" | "pause")));
                 trial.spec.role_interval =
                     (times_failover && world == World::Sealed).then_some(FINE_ROLE_INTERVAL);
             }
@@ -247,17 +258,19 @@ impl<'a> Draw<'a> {
             upgrades: plan.common.upgrade_to.is_some(),
         };
         let mut chain = chain::draw(&mut trial, &outline, rng);
-        if chain.is_storm {
-            storms::drop_unused_disks(&mut trial, space);
+        if chain.is_dense {
+            mixed::drop_unused_disks(&mut trial, space);
         }
+        let storms = || trial.spec.steps.iter().filter(|step| step.fault.storm().is_some());
+        let has_storm = storms().next().is_some();
         let is_crash = |step: &Step| step.class() >= Some(FaultClass::Restart);
         let techniques = [
             (Technique::Workloads, combined::workload_names(&trial.spec.workload).count() > 1),
-            (Technique::Storms, chain.is_storm),
-            (Technique::Restarts, chain.is_storm && trial.spec.steps.iter().any(is_crash)),
-            (Technique::Backlog, chain.is_storm && trial.spec.concurrency > 0),
+            (Technique::Storms, has_storm),
+            (Technique::Restarts, storms().any(is_crash)),
+            (Technique::Backlog, has_storm && trial.spec.concurrency > 0),
             (Technique::Windows, !chain.attempts.is_empty()),
-            (Technique::FiveNodes, chain.is_storm && space.nodes(&trial.spec) > 3),
+            (Technique::FiveNodes, has_storm && space.nodes(&trial.spec) > 3),
         ];
         chain
             .techniques
@@ -271,10 +284,10 @@ impl<'a> Draw<'a> {
             ClusterShape { nodes: space.nodes(&trial.spec), keep_quorum: trial.spec.keep_quorum };
         let mut switches = &chooser.chosen | &faults::switches(trial.all_steps().iter(), shape);
         switches.extend(chain.has_catch_up.then(|| Choice::CatchUp.switch()));
-        let is_aimed = matches!(
-            purpose,
-            Purpose::Survey(_) | Purpose::Windows(_) | Purpose::CatchUp | Purpose::Storm
-        );
+        let is_aimed = match purpose {
+            Purpose::Mixed(mixed) => mixed.is_dense || mixed.has_smallest_limits,
+            _ => matches!(purpose, Purpose::Survey(_) | Purpose::Windows(_)),
+        };
         Started { trial, chain, switches, is_aimed, ..Started::default() }
     }
 
@@ -292,60 +305,72 @@ impl<'a> Draw<'a> {
         spec.recovery_limit.max(self.corpus.measured.recovery_limit()).max(after_backoff)
     }
 
-    /// The first of these basic runs that is still missing, unless this run has another task.
-    fn next_basic(&self, runs: &[&[Basic]]) -> Option<Basic> {
-        let is_free = self.unjudged.is_none() && self.parent.is_none();
-        basics::next(runs, &self.plan.space.faults(self.world), &self.corpus.basics)
-            .filter(|_| is_free)
-    }
-
     fn sites(&self) -> Option<&'a Sites> {
         let has_windows = self.world == World::Sealed && self.plan.has(Technique::Windows);
         has_windows.then_some(&self.corpus.sites)
     }
 
-    /// Picks the run's purpose. Of the simulated runs without an election storm, about half target injection points,
-    /// and a fifth make nodes catch up.
-    fn purpose(&self, rng: &mut ChaCha8Rng) -> Purpose<'a> {
-        let corpus = self.corpus;
+    fn can_be_dense(&self) -> bool {
+        self.world == World::Sealed
+            && self.parent.is_none()
+            && self.corpus.measured.failover() <= mixed::FAILOVER_MAX
+            // The short timeouts of a dense run replace its client processes all the time.
+            && !self.has_costly_clients()
+    }
+
+    /// The part of their full shares that runs other than dense ones get by now.
+    fn maturity(&self) -> f64 {
+        if self.can_be_dense() { (self.corpus.chains as f64 / MATURE as f64).min(1.0) } else { 1.0 }
+    }
+
+    fn is_dense(&self, rng: &mut ChaCha8Rng) -> bool {
+        let Draw { plan: Plan { space, .. }, corpus, .. } = *self;
+        // The search cannot pass without the faults that its command names, and dense runs lack most kinds.
+        let is_untried = |kind| corpus.pairs.is_untried(&Choice::Plain(kind).switch());
+        let owes_fault = space.has_named_faults
+            && corpus.chains < MATURE / 4
+            && space.faults(self.world).into_iter().any(is_untried);
+        self.can_be_dense() && !owes_fault && !rng.random_bool(BROAD_SHARE * self.maturity())
+    }
+
+    /// Picks the run's purpose. It depends on no failure, so no finding can hold up the search.
+    fn purpose<'p>(&self, mixed: &'p Mixed, rng: &mut ChaCha8Rng) -> Purpose<'p>
+    where
+        'a: 'p,
+    {
+        let Draw { plan: Plan { space, .. }, corpus, .. } = *self;
+        if self.unjudged.is_some() {
+            return Purpose::Verdict;
+        }
+        if let Some(basic) = corpus.next_basic(space, self.world) {
+            return Purpose::Basic(basic);
+        }
+        let mut limits = space.failover_limits.iter().cycle();
+        let limit = limits.nth((corpus.chains / MINORITY_EVERY) as usize).filter(|limit| {
+            corpus.chains.is_multiple_of(MINORITY_EVERY)
+                && chain::minority::length(limit) < self.length_max
+        });
+        if let Some(limit) = limit {
+            return Purpose::Minority(limit);
+        }
         let outage = Duration::from_secs(OUTAGES[corpus.outages as usize % OUTAGES.len()]);
-        let measures_failover = self.plan.space.adapter_file.has_failover()
+        let measures_failover = space.adapter_file.has_failover()
             && corpus.measured.lacks_failover()
             && corpus.outages < 2;
         let is_outage_due =
             measures_failover || corpus.chains >= FIRST_OUTAGE + corpus.outages * OUTAGE_EVERY;
-        let is_storm_due = self.world == World::Sealed
-            && self.parent.is_none()
-            && self.plan.has(Technique::Storms)
-            && self.plan.space.faults(self.world).contains(&"hold")
-            // The short timeouts of a storm replace its client processes all the time.
-            && !self.has_costly_clients()
-            && corpus.storms.are_due(&corpus.measured);
-        let mut limits = self.plan.space.failover_limits.iter().cycle();
-        let limit = limits.nth((corpus.chains / MINORITY_EVERY) as usize).filter(|limit| {
-            corpus.chains % MINORITY_EVERY == 1 && chain::minority::length(limit) < self.length_max
-        });
-        if let Some(limit) = limit.filter(|_| self.unjudged.is_none()) {
-            return Purpose::Minority(limit);
+        if is_outage_due && outage < self.length_max {
+            return Purpose::Outage(outage.max(corpus.measured.failover() * 3 / 2));
         }
-        if let Some(basic) = self.next_basic(&basics::FIRST) {
-            return Purpose::Basic(basic);
-        }
+        let is_aimed = rng.random_bool(AIMED_SHARE * self.maturity());
         match self.sites().filter(|_| self.parent.is_none()) {
-            _ if self.unjudged.is_some() => Purpose::Verdict,
-            _ if is_storm_due && rng.random_ratio(5, 6) => Purpose::Storm,
-            _ if is_outage_due && outage < self.length_max => {
-                Purpose::Outage(outage.max(corpus.measured.failover() * 3 / 2))
+            Some(_) if !corpus.survey.is_complete && (is_aimed || self.maturity() == 1.0) => {
+                Purpose::Survey(corpus.survey.episodes)
             }
-            _ if let Some(basic) = self.next_basic(&basics::FURTHER) => Purpose::Basic(basic),
-            Some(_) if !corpus.survey.is_complete => Purpose::Survey(corpus.survey.episodes),
-            Some(_) if self.plan.space.nodes_max() >= 3 && rng.random_ratio(1, 5) => {
-                Purpose::CatchUp
-            }
-            Some(sites) if rng.random_ratio(2, 3) => sites
+            Some(sites) if is_aimed => sites
                 .pick_targeted_fault(&Window::ALL, |_, _| true, rng)
-                .map_or(Purpose::Broad, Purpose::Windows),
-            _ => Purpose::Broad,
+                .map_or(Purpose::Mixed(mixed), Purpose::Windows),
+            _ => Purpose::Mixed(mixed),
         }
     }
 
@@ -367,32 +392,33 @@ impl<'a> Draw<'a> {
                 Purpose::Basic(_) => 1,
                 _ if self.has_costly_clients() => 1,
                 // Only the clients of a single workload are few enough to have spares.
-                Purpose::Broad | Purpose::Storm
+                Purpose::Mixed(_)
                     if space.adapter_file.has_process_per_client() && rng.random_ratio(1, 5) =>
                 {
                     1
                 }
                 Purpose::Survey(_)
                 | Purpose::Windows(_)
-                | Purpose::Storm
+                | Purpose::Mixed(Mixed { is_dense: true, .. })
                 | Purpose::Minority(_) => LEAN_WORKLOADS,
                 _ => WORKLOADS_MAX,
             },
         };
         match purpose {
             Purpose::Windows(first) => wanted.needed.extend(first.cause.needed_workloads()),
-            Purpose::Basic(Basic::AllNodes(_)) => wanted.needed.extend(load::collection(space)),
+            Purpose::Basic(
+                Basic::AllNodes(_) | Basic::DuringOutage(..) | Basic::BeforePowerLoss(_),
+            ) => wanted.needed.extend(load::collection(space)),
             _ => {}
         }
-        chooser
-            .chosen
-            .extend(matches!(purpose, Purpose::CatchUp).then(|| Choice::CatchUp.switch()));
+        let catches_up = matches!(purpose, Purpose::Mixed(it) if it.has_smallest_limits && it.mix.kinds.contains(&EpisodeKind::Lag));
+        chooser.chosen.extend(catches_up.then(|| Choice::CatchUp.switch()));
         let mut spec = wanted.choose(RunSpec::default().world(world).faults("none"), chooser, rng);
         // More keys mean more clients on the node that catches up, but processes are costly.
         let has_few_clients = match space.adapter_file.has_process_per_client() {
             true => rng.random_ratio(7, 8) || self.has_costly_clients(),
-            false if matches!(purpose, Purpose::Storm) => true,
-            false => rng.random_ratio(1, 3) && !matches!(purpose, Purpose::CatchUp),
+            false if matches!(purpose, Purpose::Mixed(it) if it.is_dense) => true,
+            false => rng.random_ratio(1, 3) && !catches_up,
         };
         spec.keys = if has_few_clients { 1 } else { 3 };
         spec.vary_load = rng.random_ratio(1, 3)
@@ -411,19 +437,15 @@ impl<'a> Draw<'a> {
 
         let trial = GeneratedCase::from_spec(space.choose(&spec, chooser, rng), space);
         let options = match purpose {
-            Purpose::Basic(_) | Purpose::Survey(_) | Purpose::CatchUp => space.first_options(),
+            Purpose::Basic(_) | Purpose::Survey(_) => space.first_options(),
             Purpose::Windows(first) => first.cause.options.clone(),
-            Purpose::Storm
-                if plan.has(Technique::FiveNodes)
-                    && !corpus.storms.needs_few_nodes
-                    && corpus.trials.is_multiple_of(3) =>
-            {
-                return space.with_most_nodes(trial);
-            }
-            Purpose::Storm if rng.random() => space.first_options(),
-            Purpose::Outage(_) | Purpose::Storm | Purpose::Minority(_) => Default::default(),
-            Purpose::Broad | Purpose::Verdict => return trial,
+            Purpose::Mixed(mixed) if mixed.has_smallest_limits => space.first_options(),
+            Purpose::Mixed(Mixed { is_dense: false, .. }) | Purpose::Verdict => return trial,
+            Purpose::Outage(_) | Purpose::Mixed(_) | Purpose::Minority(_) => Default::default(),
         };
+        if matches!(purpose, Purpose::Mixed(it) if it.has_five_nodes) && !corpus.needs_few_nodes {
+            return space.with_most_nodes(space.with_options(trial, &options));
+        }
         space.with_options(space.with_fewest_nodes(trial), &options)
     }
 
@@ -462,6 +484,7 @@ impl<'a> Draw<'a> {
     fn add_exposures(
         &self,
         spec: &mut RunSpec,
+        dense: Option<&Mixed>,
         usable: &[&str],
         chooser: &Chooser<'_>,
         rng: &mut ChaCha8Rng,
@@ -478,7 +501,11 @@ impl<'a> Draw<'a> {
             may_hit_all("power-loss").then_some(Ending::PowerLoss),
         ];
         let endings = Vec::from_iter(endings.into_iter().flatten());
-        spec.ending = endings.choose(rng).copied().filter(|_| rng.random()).unwrap_or(Ending::None);
+        let ending = match dense {
+            Some(mixed) if !mixed.mix.is_pure_storm() => endings.last(),
+            _ => endings.choose(rng).filter(|_| rng.random()),
+        };
+        spec.ending = ending.copied().unwrap_or(Ending::None);
         // These reads can take more operations than the rest of the run.
         if rng.random_ratio(1, 8) && usable.contains(&"transfer") {
             spec.final_reads = FinalReads::EachLeader;

@@ -8,6 +8,7 @@
 //! ```
 //!
 //! The adapter file of the system gives all choices (`space`); no name of a system matters.
+//! The `basics` come first, and most later runs are `mixed`.
 //! A run is a set of `switches`, its times follow from what earlier runs have `measured`, and
 //! `untried` says what no run has had.
 //! `source` hands the runs to `scheduling` and learns from them,
@@ -31,6 +32,7 @@ mod exploration;
 mod load;
 mod measured;
 pub mod merge;
+mod mixed;
 mod page;
 mod places;
 pub mod plan;
@@ -44,7 +46,6 @@ mod start;
 mod state;
 mod status;
 pub mod steering;
-mod storms;
 pub mod strategy;
 mod summary;
 mod switches;

@@ -31,7 +31,7 @@ pub enum Technique {
     Episodes,
     /// Windows at the sites of earlier runs
     Windows,
-    /// Runs that keep a cluster between leaders
+    /// Episodes that keep a cluster between leaders
     Storms,
     /// In storms: crashes right after a promise
     Restarts,

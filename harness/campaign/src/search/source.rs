@@ -18,6 +18,7 @@ use runner::run::records::own_files;
 use runner::run::simulation::repetition;
 use runner::run::spec::observation;
 
+use super::basics::{self, Basic};
 use super::behaviour::coverage_states;
 use super::corpus::{REACHED, with_setup_of};
 use super::plan::Plan;
@@ -182,6 +183,8 @@ impl<'a> Hunt<'a> {
             .own_code
             .clone_from(&plan.space.adapter_file.hunt().own_code);
         state.faults = plan.space.faults(World::Real).into_iter().map(str::to_owned).collect();
+        let basics = basics::list(&plan.space.faults(World::Real), plan.space.nodes_max());
+        state.basics = basics.into_iter().map(Basic::name).collect();
         state.workloads = plan.space.workloads.iter().map(ToString::to_string).collect();
 
         state.corpus.accepted_triggers =
@@ -257,7 +260,10 @@ impl<'a> Hunt<'a> {
         let has_enough = self.has_enough(evaluation);
         // Runs about findings keep pace with the search, so that an early finding does not delay the next.
         let has_earned = self.cpu_on_findings * PARTS_OF_BUDGET <= self.cpu();
-        let for_experiments = if has_enough || has_earned { left } else { Duration::ZERO };
+        let has_basics_left =
+            self.state.corpus.next_basic(&self.search.plan.space, world).is_some();
+        let for_experiments =
+            if has_enough || has_earned && !has_basics_left { left } else { Duration::ZERO };
         let Hunt { state: State { corpus, .. }, search, .. } = self;
         let deadlines = Deadlines {
             experiments: end.min(Instant::now() + for_experiments),
@@ -291,10 +297,10 @@ impl<'a> Hunt<'a> {
         let has_not_started = matches!(status, RunStatus::BadUsage(_))
             || ended.evidence.failures.iter().any(|it| it.check == START);
         if has_not_started
-            && started.chain.is_storm
+            && started.chain.is_dense
             && self.search.plan.space.added_nodes == Some(nodes)
         {
-            self.state.corpus.storms.needs_few_nodes = true;
+            self.state.corpus.needs_few_nodes = true;
             status::clear();
             output::note(&format!(
                 "the system did not start with {nodes} nodes, so all further runs have fewer\n\
@@ -337,7 +343,6 @@ impl<'a> Hunt<'a> {
             self.state.operations += counts.invoked;
             self.state.succeeded += counts.ok;
         }
-        self.state.corpus.storms.add_run(started.chain.is_storm, run.cpu);
         self.state.corpus.measured.add_start(run, &started.trial.spec);
         self.errors_in_a_row = if has_broken { self.errors_in_a_row + 1 } else { 0 };
         if has_broken {
@@ -383,6 +388,7 @@ impl<'a> Hunt<'a> {
             &read.faults,
             &read.facts.roles,
             &installed,
+            evidence.failures.is_empty() && !started.chain.is_dense,
         );
         let mut avoided = self.accepted.unaccepted_failures(evidence);
         avoided.extend(evidence.masking_failures().cloned());

@@ -65,6 +65,8 @@ pub(super) struct Space {
     pub(super) only_simulated: Vec<&'static str>,
     /// Whether the command line names binaries, workloads or faults, none of which the store's simulation supports.
     pub(super) is_narrowed: bool,
+    /// Whether the command line names faults.
+    pub(super) has_named_faults: bool,
     /// The value of `--without-operations` for all runs.
     pub(super) without_operations: Option<String>,
 }
@@ -104,6 +106,7 @@ impl Space {
             failover_limits,
             only_simulated: Vec::new(),
             is_narrowed: false,
+            has_named_faults: false,
             without_operations,
         };
         if let Some(nodes) = space.adapter_file.hosts().map(|hosts| hosts.nodes.len()) {
@@ -123,6 +126,7 @@ impl Space {
     /// Replaces the workloads and faults of the adapter file by those of the command line.
     pub(super) fn apply_scope(&mut self, scope: &Scope) -> Result<(), BadUsage> {
         self.is_narrowed = *scope != Scope::default();
+        self.has_named_faults = scope.faults.is_some();
         if let Some(names) = &scope.workload {
             let names = names
                 .iter()

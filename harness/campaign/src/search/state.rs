@@ -66,6 +66,9 @@ pub struct State {
     pub(super) faults: Vec<String>,
     #[serde(default)]
     pub(super) workloads: Vec<String>,
+    /// The names of the basic runs that the search must make.
+    #[serde(default)]
+    pub(super) basics: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) merged: Option<Merged>,
 }
@@ -139,6 +142,12 @@ impl State {
             self.faults.iter().filter_map(|name| Some(fault_kind(name).ok()?.name)).collect();
         let workloads: Vec<_> = self.workloads.iter().map(String::as_str).collect();
         self.corpus.coverage.gaps(&faults, &workloads)
+    }
+
+    /// The names of the basic runs that were not made, or whose faults took no effect.
+    pub(super) fn basics_left(&self) -> Vec<&str> {
+        let left = self.basics.iter().filter(|name| !self.corpus.basics.contains(*name));
+        left.map(String::as_str).collect()
     }
 
     /// The findings of the earlier search from which this search started.

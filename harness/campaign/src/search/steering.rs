@@ -26,6 +26,8 @@ use crate::executor::maps::join_maps;
 const FAILURES_MAX: usize = 200;
 /// Maximum number of triggers that are avoided beside the first trigger of a failure.
 const FURTHER_TRIGGERS_MAX: usize = 5;
+/// The greatest share of the runs that avoid a failure. The others keep its trigger, which other defects may need too.
+const AVOIDING_SHARE_MAX: f64 = 0.9;
 /// The share of the runs that avoid a tolerated failure.
 const TOLERATED_SHARE: f64 = 0.3;
 pub const HARSH_DISKS: &str = "--disk-model=posix";
@@ -149,7 +151,7 @@ impl Steering {
             let recurrence =
                 f64::from(known.failed + 1) / f64::from(known.failed + known.passed + 2);
             let share = if known.is_tolerated { TOLERATED_SHARE } else { 1.0 };
-            rng.random_bool(recurrence.sqrt() * share)
+            rng.random_bool(recurrence.sqrt().min(AVOIDING_SHARE_MAX) * share)
         };
         let avoided = self.0.values().filter(is_avoided);
         avoided.flat_map(|it| [it.trigger()].into_iter().chain(&it.further_triggers)).collect()

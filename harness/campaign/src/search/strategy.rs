@@ -188,7 +188,8 @@ impl Search {
         let fits = |trial: &GeneratedCase| {
             trial.is_in(world) && space.allows(trial) && space.allows_time_limit(trial)
         };
-        let parent = corpus.pick_case_to_mutate(fits, rng);
+        let has_basics_left = corpus.next_basic(space, world).is_some();
+        let parent = corpus.pick_case_to_mutate(|trial| !has_basics_left && fits(trial), rng);
         let length_max = match world {
             World::Sealed => Duration::MAX,
             // Recoveries postpone its end.
@@ -224,7 +225,7 @@ impl Search {
         let mut job = self.job(corpus, &started.trial, seed, "");
         let watched = corpus.function_coverage.runs;
         started.watches_functions =
-            watched < WATCHED_FIRST || corpus.chains % WATCHED_EVERY == WATCHED_EVERY - 1;
+            watched < WATCHED_FIRST || corpus.trials % WATCHED_EVERY == WATCHED_EVERY - 1;
         let observation = Observation {
             functions_from: match started.watches_functions {
                 true => (!watched.is_multiple_of(WATCHED_FROM_START)).then_some(0),
@@ -234,7 +235,7 @@ impl Search {
             has_details: false,
         };
         job.spec.observe =
-            (job.spec.is_simulated() && !started.chain.is_storm).then_some(observation);
+            (job.spec.is_simulated() && !started.chain.is_dense).then_some(observation);
         job.spec.is_disposable = true;
         self.started.insert(job.name.clone(), started);
         job

@@ -40,7 +40,7 @@ pub(super) fn publish(state: &State, folder: &Path) -> anyhow::Result<(Evaluatio
     let sentences =
         totals.iter().map(|(name, text)| format!("{}: {text}. ", words::capitalise(name)));
     let title = format!("Search of {}: {}", state.system, verdict_words(&evaluation));
-    evaluation.markdown(&title, &sentences.take(4).collect::<String>(), folder).publish(folder)?;
+    evaluation.markdown(&title, &sentences.take(5).collect::<String>(), folder).publish(folder)?;
     let lines: String = totals.iter().map(|(name, text)| format!("{name:12}{text}\n")).collect();
     let text = lines + &evaluation.terminal(folder);
     Ok((evaluation, text))
@@ -61,8 +61,11 @@ fn totals(state: &State, evaluation: &Evaluation) -> impl Iterator<Item = (&'sta
         let time = words::duration((seconds * 1e9) as u64);
         behaviours += &format!(" distinct states; the last new one appeared after {time}");
     }
+    let basics = (!state.basics.is_empty())
+        .then(|| format!("{} of {} runs are left", state.basics_left().len(), state.basics.len()));
     let all = [
         ("runs", Some(state.effort_text(&evaluation.counts))),
+        ("basics", basics),
         ("operations", operations),
         ("faults", corpus.coverage.totals_text()),
         ("coverage", Some(behaviours)),

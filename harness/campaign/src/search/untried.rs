@@ -44,7 +44,11 @@ pub(super) fn describe_untested_parts(
     };
     let has_installed = without_event(INSTALLATION).count() < acted.len();
 
+    let basics = state.basics_left();
+
     let mut sentences: Vec<String> = [
+        (!basics.is_empty())
+            .then(|| format!("basic runs ({}): {}", basics.len(), basics.join(", "))),
         list("faults that never took effect", never.iter().map(|gap| gap.fault.to_owned())),
         list("workloads that never ran under a fault", idle.iter().map(ToString::to_string)),
         list("faults and workloads never combined", with_workloads),

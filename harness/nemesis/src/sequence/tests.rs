@@ -33,7 +33,7 @@ fn near_steps_form_an_episode_and_the_ending_is_one_of_its_own() {
         step(0, 600, "partition same, both"),
         step(4400, 4700, "kill all"),
     ];
-    let sequence = Sequence::in_episodes(&plan, Some(5));
+    let sequence = Sequence::in_episodes(&plan, EPISODE_GAP, Some(5));
     let described = |episode: &Episode| format!("{:?} {}", episode.start, episode.kinds.join("+"));
     assert_eq!(
         Vec::from_iter(sequence.episodes().iter().map(described)),
@@ -44,7 +44,7 @@ fn near_steps_form_an_episode_and_the_ending_is_one_of_its_own() {
 #[test]
 fn an_episode_begins_only_after_a_confirmed_recovery() {
     let plan = [1000, 2000, 3000, 4000].map(|start| step(start, start + 100, "kill one"));
-    let sequence = Sequence::in_episodes(&plan, None);
+    let sequence = Sequence::in_episodes(&plan, EPISODE_GAP, None);
     let begins = |index: usize| {
         sequence.decide_next_episode(Duration::ZERO);
         sequence.wait_for_permission(index).is_ok()

@@ -24,6 +24,7 @@
 mod begun;
 mod file;
 mod identity;
+pub mod mixed;
 mod options;
 mod order;
 mod plan;

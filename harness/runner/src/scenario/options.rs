@@ -13,7 +13,7 @@ const NOT_KEPT: [&str; 9] =
 pub(crate) const INTERNAL: [&str; 6] =
     ["disposable", "full-log", "leak-clock", "branch", "observe", "halt"];
 /// Options whose faults the scenario of a run has as steps.
-const IN_STEPS: [&str; 3] = ["ending", "near", "step"];
+const IN_STEPS: [&str; 4] = ["ending", "mixed", "near", "step"];
 
 /// An option that stored runs may have, and that is ignored: a simulated run repeats with its own build only.
 pub(crate) const RETIRED: &str = "earlier-release";

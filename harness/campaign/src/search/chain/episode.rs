@@ -10,17 +10,19 @@ use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 use runner::run::RunSpec;
+use runner::run::prepare::mixed::maintenance_commands;
+use runner::scenario::mixed::{EpisodeKind, Mixer};
 use runner::scenario::{self, Setting, Step};
 use tracer::events::Kind;
 use tracer::triggers::{Effect, Scope, Trigger};
 
 use super::faults::{COMMAND, Choice, exact};
-use super::{Attempt, ScheduleInputs};
+use super::{Attempt, Purpose, ScheduleInputs};
 use crate::search::measured::FAILOVER_MIN;
 use crate::search::sites::Sites;
 use crate::search::switches::Switches;
 
-/// Minimum length of a step. A shorter step has hardly any effect.
+/// Minimum length of a shortened step. A shorter one has hardly any effect.
 const STEP_MIN: Duration = Duration::from_millis(100);
 
 /// The length of a short crash, and the gap between two faults that follow each other closely.
@@ -39,6 +41,11 @@ pub(super) struct Episode {
 }
 
 impl Episode {
+    pub(super) fn from_steps(steps: Vec<Step>) -> Episode {
+        let length = steps.iter().map(Step::end).max().unwrap_or_default();
+        Episode { length, steps, ..Episode::default() }
+    }
+
     pub(super) fn from_step(step: Step) -> Episode {
         Episode { length: step.end(), steps: vec![step], ..Episode::default() }
     }
@@ -61,18 +68,22 @@ impl Episode {
         self.add(step(at, MOMENT, kind, variant), at);
     }
 
-    /// Shortens the episode to at most `time`.
+    /// Shortens the episode to at most `time`. A step of which too little is left gets the length zero.
     pub(super) fn shortened_to(mut self, time: Duration) -> Episode {
         self.length = self.length.min(time);
-        self.each_step(|step| step.length = step.length.min(time.saturating_sub(step.at)));
+        self.each_step(|step| {
+            let left = time.saturating_sub(step.at);
+            if left < step.length {
+                step.length = if left < STEP_MIN { Duration::ZERO } else { left };
+            }
+        });
         self
     }
 
-    /// Sorts the steps, and drops those that have hardly any effect or that conflict with earlier steps.
+    /// Sorts the steps, and drops those that have no length or that conflict with earlier steps.
     pub(super) fn retain_possible_steps(mut self, cluster: &Cluster<'_>) -> Episode {
         let setting = Setting { cluster: cluster.shape, time_limit: Duration::MAX, seed: 0 };
-        let is_allowed = |step: &Step| cluster.allows(step) && step.length >= STEP_MIN;
-        self.steps = scenario::possible(self.steps, &setting, is_allowed);
+        self.steps = scenario::possible(self.steps, &setting, |step| cluster.allows(step));
         self.attempts.retain(|attempt| self.steps.contains(&attempt.step));
         self
     }
@@ -95,6 +106,10 @@ pub(super) struct Cluster<'a> {
     pub(super) usable: &'a [&'static str],
     /// The names of the `[[fault]]`s that may be injected.
     pub(super) commands: Vec<String>,
+    /// Those of the commands that need no heal.
+    maintenance: Vec<String>,
+    /// The usable kinds of fault, without `hold` if the run has no storms.
+    mixable: Vec<&'static str>,
     pub(super) failover: Duration,
     has_syncs: bool,
     left_out: &'a Switches,
@@ -106,7 +121,13 @@ impl<'a> Cluster<'a> {
         let commands = space.adapter_file.own_faults().iter().filter(|fault| {
             usable.contains(&COMMAND) && (!spec.is_simulated() || fault.is_drawn_simulated())
         });
+        let avoids_storms =
+            !chooser.allows(&exact(&step(Duration::ZERO, MOMENT, "hold", "storm, 1s")));
+        let has_storms = matches!(outline.purpose, Purpose::Mixed(it) if it.mix.kinds.contains(&EpisodeKind::Storm))
+            && !avoids_storms;
         Cluster {
+            maintenance: maintenance_commands(&space.adapter_file, spec.is_simulated()),
+            mixable: usable.iter().copied().filter(|kind| has_storms || *kind != "hold").collect(),
             shape: ClusterShape { nodes: space.nodes(spec), keep_quorum: spec.keep_quorum },
             is_simulated: spec.is_simulated(),
             usable,
@@ -114,6 +135,18 @@ impl<'a> Cluster<'a> {
             failover,
             has_syncs: sites.is_none_or(Sites::has_busy_sync),
             left_out: chooser.left_out,
+        }
+    }
+
+    /// The source of the episodes of a mixed run.
+    pub(super) fn mixer(&self) -> Mixer<'_> {
+        Mixer {
+            cluster: self.shape,
+            failover: self.failover,
+            faults: &self.mixable,
+            commands: &self.maintenance,
+            is_simulated: self.is_simulated,
+            has_syncs: self.has_syncs,
         }
     }
 

@@ -7,15 +7,17 @@
 //! ```
 //!
 //! The run judges the recovery after each episode (`--await-recovery`), so no fault cures a node that an
-//! earlier one has left stuck. No chain repeats an earlier run: a site brings along the options and
+//! earlier one has left stuck. Only a dense mixed run waits just once, at its end.
+//!
+//! No chain repeats an earlier run: a site brings along the options and
 //! the faults that led to it, and they lead to it again in a run with another seed.
 
+mod basic;
 mod blind;
 mod catch_up;
 mod episode;
 pub(super) mod faults;
 pub(super) mod minority;
-mod storm;
 mod survey;
 #[cfg(test)]
 mod tests;
@@ -30,10 +32,12 @@ use report::metrics::Limit;
 use runner::run::prepare::resolved::ENDING_LEAD;
 use runner::run::spec::Ending;
 use runner::scenario::Step;
+use runner::scenario::mixed::EpisodeKind;
 
 use self::episode::{Cluster, Episode, MOMENT, random_millis, step};
 use self::faults::{Choice, FaultPool};
 use super::basics::Basic;
+use super::mixed::Mixed;
 use super::plan::Technique;
 use super::sites::{Cause, Opening, Site, Sites, Timing, Window};
 use super::space::Space;
@@ -42,8 +46,6 @@ use crate::outcome::GeneratedCase;
 
 /// Time before the first episode, in which the workloads write something that can be lost.
 const START: Duration = Duration::from_millis(900);
-/// Number of failover times before an election storm. Few operations succeed during it, and a verdict needs some.
-const BEFORE_STORM: u32 = 2;
 /// Fault-free time in which a calibration run sees the injection points that occur without a fault. A third of the
 /// other schedules start this much later, to observe the cluster's first seconds.
 const CALM: Duration = Duration::from_millis(1_500);
@@ -55,8 +57,6 @@ const END: Duration = Duration::from_millis(1_200);
 const EPISODE_MIN: Duration = Duration::from_millis(800);
 /// Maximum number of episodes in a fault schedule.
 const EPISODES_MAX: usize = 1_000;
-/// The fraction of a broad schedule's episodes that target an injection point, if one fits.
-const WINDOW_SHARE: f64 = 0.25;
 
 /// The kinds of fault that can begin an upgrade, the gentlest first.
 pub(super) const RESTARTS: [&str; 4] = ["restart", "kill", "power-loss", "rolling-restart"];
@@ -70,14 +70,10 @@ pub(super) enum Purpose<'a> {
     Survey(usize),
     /// Has only faults that target injection points, beginning with this one.
     Windows(Opening<'a>),
-    /// Has many workloads, and mostly unguided episodes.
-    Broad,
-    /// Like `Broad`, with one outage of this length.
+    /// Has episodes of several kinds.
+    Mixed(&'a Mixed),
+    /// Has one outage of this length, and then unguided episodes.
     Outage(Duration),
-    /// Has many workloads and the smallest limits, and in each episode a node has to catch up.
-    CatchUp,
-    /// An election storm, which keeps the cluster between leaders.
-    Storm,
     /// In each episode a minority stays broken for longer than this limit on the failover.
     Minority(&'a Limit),
     /// Aims at a conclusive run. Has a single fault, because each further fault could make the run inconclusive.
@@ -121,7 +117,7 @@ pub struct Chain {
     pub(super) attempts: Vec<Attempt>,
     pub(super) has_outage: bool,
     pub(super) has_catch_up: bool,
-    pub(super) is_storm: bool,
+    pub(super) is_dense: bool,
     /// The techniques that the run uses. The benchmark compares runs with and without each.
     pub techniques: BTreeSet<Technique>,
     pub(super) basic: Option<Basic>,
@@ -178,28 +174,50 @@ impl Episodes<'_> {
                 .prepared
                 .pop()
                 .or_else(|| blind::single_fault_episode(&mut self.menu, &self.cluster, rng)),
-            (_, Purpose::CatchUp) if self.outline.chooser.allows(&Choice::CatchUp.switch()) => {
-                catch_up::generate_episode(&self.cluster, is_sure, rng)
-            }
+            (_, Purpose::Mixed(mixed)) => self.mixed(mixed, is_sure, rng),
             (_, Purpose::Minority(limit)) => {
                 minority::generate_episode(limit, &mut self.menu, &self.cluster, rng)
             }
             _ if is_sure && self.prepared.is_empty() => None,
-            _ => self.prepared.pop().or_else(|| self.window(rng)),
+            (_, Purpose::Windows(_)) => self.window(&Window::ALL, rng),
+            _ => self.prepared.pop(),
         };
         episode.or_else(|| blind::generate_episode(&mut self.menu, &self.cluster, !is_sure, rng))
     }
 
-    fn window(&mut self, rng: &mut ChaCha8Rng) -> Option<Episode> {
-        let ScheduleInputs { space, purpose, sites, .. } = *self.outline;
-        let sites = sites?;
-        let windows: &[Window] = match purpose {
-            Purpose::Windows(_) => &Window::ALL,
-            _ if self.trial.spec.nodes > 1 && rng.random_bool(WINDOW_SHARE) => {
-                &Window::OF_OPERATIONS
-            }
-            _ => return None,
+    fn mixed(&mut self, mixed: &Mixed, is_sure: bool, rng: &mut ChaCha8Rng) -> Option<Episode> {
+        let windows: &[Window] = match mixed.is_dense {
+            true => &[Window::Crash],
+            false if self.cluster.shape.nodes > 1 => &Window::OF_OPERATIONS,
+            false => &[],
         };
+        if !is_sure
+            && rng.random_bool(mixed.aimed_share)
+            && let Some(episode) = self.window(windows, rng)
+        {
+            return Some(episode);
+        }
+        let mixer = self.cluster.mixer();
+        let kind = mixer.next_kind(&mixed.mix, rng).filter(|kind| {
+            *kind != EpisodeKind::Lag || self.outline.chooser.allows(&Choice::CatchUp.switch())
+        });
+        let mut steps = match kind {
+            // Unguided episodes need a cluster that has recovered, so they cannot stand in.
+            None if mixed.is_dense => Vec::new(),
+            _ if rng.random_bool(mixed.blind_share) => return None,
+            Some(EpisodeKind::Lag) if !mixed.is_dense => {
+                return catch_up::generate_episode(&self.cluster, false, rng);
+            }
+            _ => mixer.episode(kind?, &mixed.mix, rng),
+        };
+        let is_storm_crash = |step: &Step| step.fault.storm().is_some() && step.kind() != "hold";
+        steps.retain(|step| mixed.has_storm_crashes || !is_storm_crash(step));
+        Some(Episode { is_catch_up: kind == Some(EpisodeKind::Lag), ..Episode::from_steps(steps) })
+    }
+
+    fn window(&mut self, windows: &[Window], rng: &mut ChaCha8Rng) -> Option<Episode> {
+        let ScheduleInputs { space, sites, .. } = *self.outline;
+        let sites = sites?;
         let options = space.system_options(&self.trial.spec);
         let fits = |site: &Site, cause: &Cause| {
             cause.fits(self.trial, &options)
@@ -265,15 +283,15 @@ pub(super) fn draw(
                 survey::episodes(&episodes.cluster, rng).into_iter().skip(done).rev().collect();
             pause = pause.max(CALM);
         }
-        // The first fault outlasts a failover, so that it also measures the failover.
-        Purpose::Basic(Basic::OneKind(_)) => {
-            let length = episodes.cluster.past_failover(Duration::from_millis(2_500));
-            episodes.prepared.extend(blind::leader_outage_episode(length, &episodes.cluster, rng));
-        }
-        Purpose::Basic(Basic::AllNodes(kind)) => {
-            at += CALM;
-            length = Duration::ZERO;
-            episodes.prepared.push(Episode::from_step(step(Duration::ZERO, MOMENT, kind, "all")));
+        Purpose::Basic(basic) => {
+            episodes.prepared = basic::episodes(basic, &episodes.cluster, rng);
+            episodes.prepared.reverse();
+            if matches!(basic, Basic::AllNodes(_)) {
+                at += CALM;
+            }
+            if !matches!(basic, Basic::Outage(_)) {
+                length = Duration::ZERO;
+            }
         }
         Purpose::Windows(first) => {
             episodes.first = Some(first);
@@ -285,18 +303,21 @@ pub(super) fn draw(
             episodes.outage = Some(outage);
             length = length / 2 + outage;
         }
-        Purpose::Storm => {
-            at = outline.failover * BEFORE_STORM;
-            episodes.prepared.extend(storm::generate_episode(&episodes.cluster, length, rng));
+        Purpose::Mixed(mixed) if mixed.is_dense => {
+            at = episodes.cluster.mixer().start().min(latest_end / 4)
         }
-        Purpose::Broad if given_end.is_none() && rng.random_ratio(1, 3) => at += CALM,
+        Purpose::Mixed(_) if given_end.is_none() && rng.random_ratio(1, 3) => at += CALM,
         _ => {}
     }
 
+    let dense = match purpose {
+        Purpose::Mixed(mixed) if mixed.is_dense => Some(&mixed.mix),
+        _ => None,
+    };
     let prepared = episodes.prepared.len();
     let mut chain = Chain {
         has_outage: episodes.outage.is_some(),
-        is_storm: matches!(purpose, Purpose::Storm) && prepared > 0,
+        is_dense: dense.is_some(),
         basic: if let Purpose::Basic(basic) = purpose { Some(basic) } else { None },
         ..Chain::default()
     };
@@ -306,8 +327,9 @@ pub(super) fn draw(
         // A run in which no fault acts has no verdict, and an event may never come.
         let needs_sure_fault =
             steps.iter().all(|step: &Step| step.is_dependent() || step.is_at_event());
-        let wants_more =
-            at + EPISODE_MIN <= given_end.unwrap_or(length) && !matches!(purpose, Purpose::Verdict);
+        let wants_more = at + EPISODE_MIN <= given_end.unwrap_or(length)
+            && !matches!(purpose, Purpose::Verdict)
+            || chain.basic.is_some() && !episodes.prepared.is_empty();
         if at + EPISODE_MIN > latest_end || !wants_more && !needs_sure_fault {
             break;
         }
@@ -325,7 +347,11 @@ pub(super) fn draw(
         chain.attempts.extend(episode.attempts);
         steps.extend(episode.steps);
         end = at + episode.length;
-        at = end + pause + random_millis(rng, 20..=200);
+        at = end
+            + match dense {
+                Some(mix) => episodes.cluster.mixer().pause(mix, rng),
+                None => pause + random_millis(rng, 20..=200),
+            };
     }
     if let Purpose::Survey(done) = purpose {
         let left = episodes.prepared.len();
@@ -340,5 +366,6 @@ pub(super) fn draw(
         trial.spec.time_limit = Duration::from_millis(end.as_millis().next_multiple_of(100) as u64);
     }
     trial.set_episodes(steps);
+    trial.spec.episode_gap = dense.filter(|mix| !mix.waits).map(|_| trial.spec.time_limit);
     chain
 }

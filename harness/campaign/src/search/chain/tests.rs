@@ -5,6 +5,7 @@ use rand_chacha::rand_core::SeedableRng;
 use report::results::{NodeRole, RoleSample};
 use runner::run::prepare::subject::Subject;
 use runner::run::{RunSpec, World};
+use runner::scenario::mixed::Mix;
 use runner::scenario::{self, BegunStep, Setting};
 use tracer::events::{Event, Kind, Observed};
 
@@ -85,6 +86,17 @@ fn chain(
         upgrades: false,
     };
     draw(trial, &outline, &mut ChaCha8Rng::seed_from_u64(seed))
+}
+
+fn mixed(kinds: &[EpisodeKind], is_dense: bool) -> Mixed {
+    Mixed {
+        mix: Mix { kinds: kinds.to_vec(), waits: !is_dense },
+        is_dense,
+        has_storm_crashes: true,
+        aimed_share: 0.25,
+        blind_share: if is_dense { 0.0 } else { 0.5 },
+        ..Mixed::default()
+    }
 }
 
 fn windows<'a>(sites: &'a Sites, key: &str, window: Window) -> Purpose<'a> {
@@ -214,11 +226,13 @@ fn a_run_accepts_every_chain_and_a_given_time_limit_holds() {
         trial.spec.world = if seed % 3 == 0 { World::Real } else { World::Sealed };
         trial.spec.time_limit = Duration::from_secs(7);
         let is_fixed = seed % 2 == 0;
+        let is_dense = seed % 5 == 3 && trial.spec.is_simulated();
+        let mixed = mixed(&EpisodeKind::ALL[usize::from(!is_dense)..], is_dense);
         let purpose = match seed % 5 {
             0 => Purpose::Outage(Duration::from_secs(13)),
             1 => Purpose::Survey(0),
             2 => windows(&sites, "sync log", Window::ALL[seed as usize / 5 % Window::ALL.len()]),
-            _ => Purpose::Broad,
+            _ => Purpose::Mixed(&mixed),
         };
         chain(&if is_fixed { short.clone() } else { store() }, &sites, purpose, &mut trial, seed);
         let steps = &trial.spec.steps;
@@ -240,15 +254,33 @@ fn a_run_accepts_every_chain_and_a_given_time_limit_holds() {
 }
 
 #[test]
-fn a_storm_holds_slow_links_and_sometimes_crashes_nodes() {
+fn a_dense_run_mixes_its_kinds_with_known_injection_points_and_does_not_wait() {
     let (space, sites) = (store(), sites());
-    let kinds = |seed| {
+    let mixed = mixed(&[EpisodeKind::Storm, EpisodeKind::Crashes], true);
+    let (mut steps, mut attempts) = (Vec::new(), 0);
+    for seed in 1..8 {
         let mut trial = simulated();
-        assert!(chain(&space, &sites, Purpose::Storm, &mut trial, seed).is_storm);
-        Vec::from_iter(trial.spec.steps.iter().map(Step::kind)).join(" ")
+        attempts += chain(&space, &sites, Purpose::Mixed(&mixed), &mut trial, seed).attempts.len();
+        assert_eq!(trial.spec.episode_gap, Some(trial.spec.time_limit));
+        steps.extend(trial.spec.steps.iter().map(ToString::to_string));
+    }
+    for part in ["hold storm", "kill storm", "slow-disk", "for 2ms: power-loss", "after message"] {
+        assert!(steps.iter().any(|step| step.contains(part)), "{part}: {steps:#?}");
+    }
+    assert!(attempts > 0 && !steps.iter().any(|step| step.contains("membership")));
+}
+
+#[test]
+fn the_basics_pair_maintenance_with_an_outage_and_with_a_power_loss() {
+    let steps = |basic| {
+        let mut trial = simulated();
+        chain(&store(), &sites(), Purpose::Basic(basic), &mut trial, 1);
+        <[Step; 2]>::try_from(trial.spec.steps).unwrap()
     };
-    assert_eq!(
-        Vec::from_iter(BTreeSet::from_iter((1..16).map(kinds))),
-        ["delay hold", "delay hold kill", "delay hold power-loss"]
-    );
+    let [outage, task] = steps(Basic::DuringOutage("snapshot", "kill"));
+    assert_eq!([outage.kind(), task.kind()], ["kill", "snapshot"]);
+    assert!(outage.at < task.at && task.end() <= outage.end());
+    let [task, crash] = steps(Basic::BeforePowerLoss("snapshot"));
+    assert_eq!(crash.fault.to_string(), "power-loss all");
+    assert!((task.end()..task.end() + PAUSE).contains(&crash.at));
 }

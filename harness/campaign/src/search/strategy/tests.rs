@@ -7,6 +7,7 @@ use runner::run::prepare::fit::refusal_reason;
 use runner::run::prepare::subject::Subject;
 
 use super::*;
+use crate::search::basics::{self, Basic};
 use crate::search::corpus::REACHED;
 use crate::search::places::Places;
 use crate::search::plan::Common;
@@ -20,6 +21,7 @@ impl Search {
         let world = self.free_world(corpus, Duration::MAX).unwrap();
         let job = self.next(corpus, world, Duration::MAX);
         corpus.pairs.add_acted(&self.started[&job.name].freely_chosen_switches());
+        corpus.basics.extend(self.started[&job.name].chain.basic.map(Basic::name));
         self.occupy(&job);
         if self.plan.places == Places::Jobs(1) {
             self.release(&job, Duration::from_secs(1));
@@ -260,7 +262,7 @@ fn the_first_runs_have_every_workload() {
         Search::new(Plan { space: built_in("store"), ..search(Some(World::Sealed), 1).plan });
     let mut corpus = Corpus::default();
     let mut missing = search.plan.space.workloads.clone();
-    let runs = 2 * missing.len() + crate::search::basics::FIRST.len();
+    let runs = 2 * missing.len() + basics::list(&faults(World::Sealed), 3).len();
     for _ in 0..runs {
         let Job { spec, .. } = search.step(&mut corpus);
         assert!(spec.episodes);
@@ -270,12 +272,72 @@ fn the_first_runs_have_every_workload() {
 }
 
 #[test]
-fn one_of_the_first_runs_has_an_outage_of_over_ten_seconds() {
-    let jobs = jobs(adapted(&mine(""), "").unwrap());
+fn long_runs_follow_the_basics_and_never_precede_them() {
+    let space = adapted(&format!("limits = ['failover under 9s']\n{}", mine("")), "").unwrap();
+    let basics = basics::list(&space.faults(World::Sealed), 3).len();
+    assert_eq!(space.failover_limits.len(), 1);
+    let jobs = jobs(space);
+    assert!(jobs[..basics].iter().all(|job| job.spec.time_limit.as_secs() < 13));
     let longest = |jobs: &[Job]| {
         jobs.iter().flat_map(|job| &job.spec.steps).map(|step| step.length.as_secs()).max()
     };
-    assert!(longest(&jobs[..6]) > Some(10) && longest(&jobs) > Some(60));
+    assert_eq!(longest(&jobs[basics..=basics]), Some(12));
+    assert!(longest(&jobs[..basics + 8]) > Some(15) && longest(&jobs) > Some(60));
+}
+
+/// A simulated search of a system with a failover of 300 ms, whose basics are made.
+fn past_the_basics() -> (Search, Corpus) {
+    let space = adapted(&mine(""), "").unwrap();
+    let measured = serde_json::json!({ "measured": { "failovers": [0.3] } });
+    let mut corpus: Corpus = serde_json::from_value(measured).unwrap();
+    corpus
+        .basics
+        .extend(basics::list(&space.faults(World::Sealed), 3).into_iter().map(Basic::name));
+    (Search::new(Plan { space, ..search(Some(World::Sealed), 1).plan }), corpus)
+}
+
+fn has_storm(job: &Job) -> bool {
+    job.spec.steps.iter().any(|step| step.fault.storm().is_some())
+}
+
+#[test]
+fn some_mixed_runs_have_five_nodes_a_backlog_or_waits() {
+    let (mut search, mut corpus) = past_the_basics();
+    let mut jobs = Vec::from_iter((0..100).map(|_| search.step(&mut corpus)));
+    assert!(jobs[..10].iter().filter(|job| job.spec.episode_gap.is_some()).count() > 4);
+    jobs.retain(has_storm);
+    let is_some = |has: fn(&Job) -> bool| {
+        (1..jobs.len() / 2).contains(&jobs.iter().filter(|it| has(it)).count())
+    };
+    assert!(is_some(|job| job.spec.nodes == 5));
+    assert!(is_some(|job| job.spec.concurrency > 0));
+    assert!(is_some(|job| job.spec.episode_gap.is_none()));
+}
+
+#[test]
+fn after_findings_in_storms_mixed_runs_go_on_and_a_few_keep_their_storms() {
+    let (mut search, mut corpus) = past_the_basics();
+    let trigger = crate::search::switches::Kind::Variant.named("hold storm");
+    for _ in 0..200 {
+        let seen = Seen::example("").or_trigger(Some(trigger.clone()));
+        corpus.steering.add_run(&[trigger.clone()].into(), &[seen]);
+    }
+    let mut jobs = Vec::from_iter((0..100).map(|_| search.step(&mut corpus)));
+    jobs.retain(|job| job.spec.episode_gap.is_some());
+    let storms = jobs.iter().filter(|job| has_storm(job)).count();
+    assert!(storms > 0 && storms * 4 < jobs.len(), "{storms} of {}", jobs.len());
+    assert!(corpus.survey.is_complete && kinds(&jobs).is_superset(&["kill", "pause"].into()));
+}
+
+#[test]
+fn a_basic_run_without_effect_is_made_again_only_by_the_next_command() {
+    let mut search = search(Some(World::Sealed), 1);
+    let mut corpus = Corpus::default();
+    search.next(&mut corpus, World::Sealed, Duration::MAX);
+    let next = |corpus: &Corpus| corpus.next_basic(&search.plan.space, World::Sealed);
+    assert_eq!(next(&corpus), Some(Basic::Outage("kill")));
+    let read = serde_json::from_slice(&serde_json::to_vec(&corpus).unwrap()).unwrap();
+    assert_eq!(next(&read), Some(Basic::Outage("partition")));
 }
 
 #[test]
@@ -360,7 +422,7 @@ fn the_knowledge_of_an_earlier_release_is_read() {
 fn the_first_runs_have_every_kind_of_fault() {
     let mut search = Search::new(Plan { space: built_in("store"), ..search(None, 1).plan });
     let mut corpus = Corpus::default();
-    let jobs = Vec::from_iter((0..40).map(|_| search.step(&mut corpus)));
+    let jobs = Vec::from_iter((0..60).map(|_| search.step(&mut corpus)));
     let missing =
         Vec::from_iter(faults(World::Real).into_iter().filter(|kind| !kinds(&jobs).contains(kind)));
     assert_eq!(missing, [""; 0]);
@@ -390,10 +452,11 @@ fn a_slow_system_gets_long_runs_a_low_rate_and_outages_around_its_failover() {
     });
     let measured = serde_json::json!({ "measured": { "starts": [12], "failovers": [21] } });
     let mut corpus = serde_json::from_value(measured).unwrap();
-    let jobs = Vec::from_iter((0..20).map(|_| search.step(&mut corpus)));
+    let jobs = Vec::from_iter((0..35).map(|_| search.step(&mut corpus)));
     assert_eq!(jobs.iter().map(|job| job.spec.recovery_limit.as_secs()).min(), Some(3 * 21));
-    // The fourth and fifth run only crash all nodes once.
-    assert!(jobs[..3].iter().chain(&jobs[5..]).all(|job| job.spec.time_limit.as_secs() > 70
+    // The other basic runs have a single fault.
+    let basics = basics::list(&search.plan.space.faults(World::Real), 3).len();
+    assert!(jobs[..3].iter().chain(&jobs[basics..]).all(|job| job.spec.time_limit.as_secs() > 70
         && job.spec.rate < 60.0
         && job.spec.await_recovery));
     let pauses = jobs.iter().flat_map(|job| &job.spec.steps).filter(|step| step.kind() == "pause");

@@ -74,7 +74,11 @@ pub(super) async fn start<'a>(
         false => None,
     };
     let sequence = Arc::new(match spec.episodes {
-        true => Sequence::in_episodes(&options.plan, options.final_restart_index()),
+        true => Sequence::in_episodes(
+            &options.plan,
+            spec.episode_gap.unwrap_or(nemesis::sequence::EPISODE_GAP),
+            options.final_restart_index(),
+        ),
         false => Sequence::new(&options.plan),
     });
     let data_in_memory = DataInMemory::read(system.as_ref(), cluster);

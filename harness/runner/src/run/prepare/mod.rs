@@ -3,6 +3,7 @@
 pub mod checklist;
 pub mod fit;
 pub(in crate::run) mod left_out;
+pub mod mixed;
 pub mod moved;
 pub mod near;
 pub(super) mod operation_limits;

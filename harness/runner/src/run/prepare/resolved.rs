@@ -82,7 +82,12 @@ impl ResolvedRun {
     /// Checks a specification. Draws a seed if it has none.
     pub fn resolve(spec: RunSpec) -> Result<ResolvedRun, BadUsage> {
         let mut run = ResolvedRun::without_steps(spec)?;
-        let steps: Vec<Step> = run.spec.steps.iter().cloned().chain(ending(&run.spec)?).collect();
+        let mut steps: Vec<Step> =
+            run.spec.steps.iter().cloned().chain(ending(&run.spec)?).collect();
+        if let Some(failover) = run.spec.mixed {
+            let adapter_file = run.adapter_file();
+            steps.extend(super::mixed::steps(&mut run.spec, failover, &adapter_file, run.seed)?);
+        }
         if !steps.is_empty() {
             run.add_steps(steps)?;
         }
@@ -142,7 +147,11 @@ impl ResolvedRun {
         load.choose_workload(&mut spec, adapter_file);
         let workloads = workloads(&spec, &subject)?;
         let mut faults = parse_faults(&spec.faults).map_err(|error| BadUsage(error.to_string()))?;
-        let all_faults = is_all(&faults);
+        let all_faults = is_all(&faults) && spec.mixed.is_none();
+        if spec.mixed.is_some() && scenario.is_none() {
+            // The run has only the kinds that it draws.
+            faults.clear();
+        }
         let omitted = super::fit::omitted_faults(adapter_file, &spec.faults);
         faults.retain(|kind| !omitted.contains(kind));
         let promises = workloads.iter().map(|workload| promise(&spec, workload, adapter_file));

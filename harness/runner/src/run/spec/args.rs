@@ -293,6 +293,15 @@ pub struct RunSpec {
     /// All later steps and the end of the run move by the same time.
     #[arg(long)]
     pub await_recovery: bool,
+    /// With episodes, steps that are less than this time apart form one episode [default: 500ms]
+    #[arg(long, value_parser = duration, value_name = "TIME")]
+    pub episode_gap: Option<Duration>,
+    /// Draw the faults of a mixed run from the seed, for a system with this failover time
+    ///
+    /// Short storms, lagging nodes, crashes at events and maintenance follow each other, as far as --faults
+    /// allows them; see docs/reference/faults.md.
+    #[arg(long, value_parser = duration, value_name = "TIME")]
+    pub mixed: Option<Duration>,
     /// Let each step last until the system has reacted, and begin when it has recovered
     ///
     /// A run without --interval sets this for its random faults; see docs/reference/faults.md.

@@ -128,6 +128,8 @@ options! {
     "near" near: pub fn near(&str) as String;
     "episodes" episodes: pub fn episodes(bool);
     "await-recovery" await_recovery: pub fn await_recovery(bool);
+    "episode-gap" episode_gap: pub fn episode_gap(Duration);
+    "mixed" mixed: pub fn mixed(Duration);
     "ending" ending: pub fn ending(Ending);
 
     "property" property: pub fn property(&str) as String;
