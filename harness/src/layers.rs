@@ -89,7 +89,7 @@ const INNER: [Inner; 5] = [
             &["status", "untried"],
             &["state"],
             &["corpus", "draw", "preflight", "strategy"],
-            &["chain", "coverage", "load", "plan", "sites", "steering", "storms"],
+            &["chain", "coverage", "load", "mixed", "plan", "sites", "steering"],
             &["places", "space", "trial"],
             &["basics", "behaviour", "function_coverage", "measured", "scope", "switches"],
         ],

@@ -4,14 +4,16 @@
 //! Random runs would leave some of these out for a long time, and their findings would be larger.
 
 use self::Basic::{AllNodes, BeforePowerLoss, DuringOutage, OneKind, Outage};
-use super::chain::faults::{COMMAND, SNAPSHOT};
+
+const COMMAND: &str = "command";
+const SNAPSHOT: &str = "snapshot";
 
 /// One of the first runs of a search.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Basic {
     /// Has a few outages of this kind, one at a time. The first hits the leader, and measures the failover.
     Outage(&'static str),
-    /// Has one fault of this kind, or each command once.
+    /// Has one fault of this kind, each command once, or a few damaged files.
     OneKind(&'static str),
     /// Has one crash of this kind on all nodes, after which the final reads must show every acknowledged write.
     AllNodes(&'static str),
@@ -42,8 +44,9 @@ const ALL: [&[Basic]; 19] = [
     &[OneKind("disk-error")],
     &[OneKind("clock-jump"), OneKind("clock-drift"), OneKind("clock-strobe")],
     &[OneKind("client-pause")],
-    &[OneKind("corrupt-file")],
+    &[DAMAGE],
 ];
+pub(super) const DAMAGE: Basic = OneKind("corrupt-file");
 
 impl Basic {
     /// The kinds of fault that must take effect in the run.

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use nemesis::fault::ClusterShape;
+use nemesis::record::FaultOutcome;
 use nemesis::sequence::{EPISODE_GAP, postponement};
 use rand::RngExt;
 use rand::seq::IndexedMutRandom;
@@ -152,8 +153,9 @@ impl Corpus {
         if !started.chain.is_dense {
             self.measured.add_history(run);
         }
-        let has_acted =
-            |kind: &&str| run.faults.iter().any(|it| it.kind == *kind && it.was_injected());
+        let has_acted = |kind: &&str| {
+            run.faults.iter().any(|it| it.kind == *kind && it.outcome == FaultOutcome::Installed)
+        };
         let basic = started.chain.basic.filter(|basic| basic.kinds().iter().all(has_acted));
         self.basics.extend(basic.map(Basic::name));
         let begun = BegunStep::all(&trial.spec.steps, &run.faults);

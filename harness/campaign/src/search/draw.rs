@@ -36,13 +36,13 @@ const WORKLOADS_MAX: usize = 4;
 const LEAN_WORKLOADS: usize = 2;
 /// After the basics, nearly all runs are dense mixed runs, which find bugs soonest. Other runs grow to their full
 /// shares within this many runs.
-pub(super) const MATURE: u64 = 40;
+pub(super) const MATURE: u64 = 32;
 /// The full share of the simulated runs that target injection points, and (below) of the others that are broad.
 const AIMED_SHARE: f64 = 0.45;
 const BROAD_SHARE: f64 = 0.45;
 /// One in this many runs after the basics has a long outage. Below: the number of runs before the first one.
 const OUTAGE_EVERY: u64 = 10;
-const FIRST_OUTAGE: u64 = 6;
+const FIRST_OUTAGE: u64 = 11;
 /// The lengths of the long outages in seconds, used in rotation. They outlast timeouts of 10, 15, 30 and 60 s.
 const OUTAGES: [u64; 6] = [18, 35, 13, 18, 13, 65];
 /// One in this many runs after the basics tests a failover limit, beginning with the first. Below: its number of faults.
@@ -104,8 +104,14 @@ impl<'a> Draw<'a> {
     /// numbers, but without one of the switches suspected of causing that failure.
     pub(super) fn run(&self, rng: &mut ChaCha8Rng) -> Started {
         let avoided = self.corpus.steering.switch_sets_to_avoid(rng);
-        let mixed =
-            Mixed::draw(self.plan, self.world, &self.corpus.measured, self.is_dense(rng), rng);
+        let mixed = Mixed::draw(
+            self.plan,
+            self.world,
+            &self.corpus.measured,
+            self.is_dense(rng),
+            self.corpus.chains,
+            rng,
+        );
         let purpose = self.purpose(&mixed, rng);
         let numbers: u64 = rng.random();
         let without = |left_out: &Switches| {
@@ -320,7 +326,11 @@ impl<'a> Draw<'a> {
 
     /// The part of their full shares that runs other than dense ones get by now.
     fn maturity(&self) -> f64 {
-        if self.can_be_dense() { (self.corpus.chains as f64 / MATURE as f64).min(1.0) } else { 1.0 }
+        if self.can_be_dense() {
+            (self.corpus.chains as f64 / MATURE as f64).min(1.0).powi(2)
+        } else {
+            1.0
+        }
     }
 
     fn is_dense(&self, rng: &mut ChaCha8Rng) -> bool {

@@ -21,7 +21,7 @@ use crate::outcome::GeneratedCase;
 
 /// The length of a dense run in failovers, and (below) of one that has only storms, which are cheap. It is shorter if
 /// it would exceed `LENGTH_MAX`, but has at least half as many.
-const FAILOVERS: u32 = 40;
+const FAILOVERS: u32 = 32;
 const STORM_FAILOVERS: u32 = 70;
 const LENGTH_MAX: Duration = Duration::from_secs(16);
 /// Operations in each failover time: enough for snapshots, and for messages that overtake a sync. Below: in a run that
@@ -58,11 +58,14 @@ pub(super) struct Mixed {
 }
 
 impl Mixed {
+    /// Draws the run with this `number` after the basics. A short search has few runs, so the choices that matter most
+    /// take turns: every second dense run has only storms, which are cheap, and find many mistakes in elections.
     pub(super) fn draw(
         plan: &Plan,
         world: World,
         measured: &Measured,
         is_dense: bool,
+        number: u64,
         rng: &mut ChaCha8Rng,
     ) -> Mixed {
         let space = &plan.space;
@@ -79,7 +82,13 @@ impl Mixed {
             is_simulated: world == World::Sealed,
             has_syncs: true,
         };
-        let mix = mixer.mix(rng);
+        let mut mix = mixer.mix(rng);
+        if number.is_multiple_of(2) && mixer.possible_kinds().contains(&EpisodeKind::Storm) {
+            mix = Mix { kinds: vec![EpisodeKind::Storm], waits: false };
+        } else if mix.is_pure_storm() {
+            mix.kinds = mixer.possible_kinds();
+            mix.kinds.retain(|kind| *kind != EpisodeKind::Members);
+        }
         let has_storms = mix.kinds.contains(&EpisodeKind::Storm);
         if !is_dense || mix.kinds.is_empty() {
             let has_smallest_limits = mix.kinds.contains(&EpisodeKind::Lag) && rng.random();
@@ -93,10 +102,14 @@ impl Mixed {
         }
         Mixed {
             is_dense,
-            has_smallest_limits: rng.random_bool(if mix.is_pure_storm() { 0.6 } else { 0.85 }),
-            has_five_nodes: has_storms && plan.has(Technique::FiveNodes) && rng.random_ratio(1, 4),
+            has_smallest_limits: rng.random_bool(if mix.is_pure_storm() { 0.7 } else { 0.9 }),
+            has_five_nodes: has_storms
+                && plan.has(Technique::FiveNodes)
+                && [2, 8, 11].contains(&(number % 14)),
             has_storm_crashes: plan.has(Technique::Restarts),
-            has_backlog: has_storms && plan.has(Technique::Backlog) && rng.random_ratio(1, 7),
+            has_backlog: has_storms
+                && plan.has(Technique::Backlog)
+                && [6, 13].contains(&(number % 16)),
             aimed_share: if mix.kinds.contains(&EpisodeKind::Crashes) { 0.12 } else { 0.0 },
             blind_share: 0.0,
             mix,

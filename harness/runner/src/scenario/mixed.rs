@@ -227,8 +227,8 @@ impl Mixer<'_> {
     }
 
     fn storm(&self, mix: &Mix, rng: &mut ChaCha8Rng) -> Vec<Step> {
-        let scale = *[1, 1, 2].choose(rng).unwrap_or(&1);
-        let failovers = if mix.is_pure_storm() { 10.0..30.0 } else { 2.0..5.0 };
+        let scale = if rng.random_ratio(1, 3) { 2 } else { 1 };
+        let failovers = if mix.is_pure_storm() { 30.0..50.0 } else { 2.0..5.0 };
         let length = self.failovers(failovers, rng) * scale;
         let latency = self.failover.mul_f64(if rng.random() { 0.1 } else { 0.3 }).as_millis();
         let storm = |time: Duration| format!("storm, {}ms", time.as_millis());

@@ -32,7 +32,7 @@ const NUMBERS: [(&str, &str); 13] = [
         "step.at step.for options.time-limit options.interval options.operation-timeout \
          options.recovery-limit options.warm-up options.settle options.compare-every \
          options.check-budget options.check-time-budget options.stop-at options.election-limit \
-         options.role-interval",
+         options.role-interval options.episode-gap options.mixed",
     ),
 ];
 /// Seeds, and values that the harness only passes on. They may be any number of TOML.

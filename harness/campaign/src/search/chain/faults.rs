@@ -9,8 +9,8 @@ use runner::scenario::Step;
 use super::episode::Cluster;
 use crate::search::switches::{Chooser, Kind, Offer, Switch, Switches};
 
-pub(in crate::search) const COMMAND: &str = "command";
-pub(in crate::search) const SNAPSHOT: &str = "snapshot";
+pub(super) const COMMAND: &str = "command";
+pub(super) const SNAPSHOT: &str = "snapshot";
 
 /// The kinds of fault that make nodes unavailable. Most published defects need one of them.
 pub(in crate::search) const OUTAGES: [&str; 4] = ["partition", "pause", "kill", "power-loss"];

@@ -36,7 +36,7 @@ use runner::scenario::mixed::EpisodeKind;
 
 use self::episode::{Cluster, Episode, MOMENT, random_millis, step};
 use self::faults::{Choice, FaultPool};
-use super::basics::Basic;
+use super::basics::{Basic, DAMAGE};
 use super::mixed::Mixed;
 use super::plan::Technique;
 use super::sites::{Cause, Opening, Site, Sites, Timing, Window};
@@ -272,6 +272,13 @@ pub(super) fn draw(
     };
     let given_end =
         space.has_values_for("time-limit").then(|| trial.spec.time_limit.saturating_sub(END));
+    let dense = match purpose {
+        Purpose::Mixed(mixed) if mixed.is_dense => Some(&mixed.mix),
+        _ => None,
+    };
+    // A dense run cuts its last episode short, which may be a long storm.
+    let is_cut = dense.is_some() && !length.is_zero();
+    let length_max = if is_cut { length_max.min(length + PAUSE + END) } else { length_max };
     let latest_end = given_end.unwrap_or(length_max.saturating_sub(END));
     let mut at = START + random_millis(rng, 0..=400);
     // An adapter file that names an interval asks for as much rest between faults.
@@ -286,12 +293,18 @@ pub(super) fn draw(
         Purpose::Basic(basic) => {
             episodes.prepared = basic::episodes(basic, &episodes.cluster, rng);
             episodes.prepared.reverse();
-            if matches!(basic, Basic::AllNodes(_)) {
-                at += CALM;
+            // Crashes, maintenance and damage need data that was written a while ago.
+            if !episodes.prepared.is_empty() && !matches!(basic, Basic::Outage(_))
+                || basic == DAMAGE
+            {
+                at = (at + CALM).min(latest_end.saturating_sub(EPISODE_MIN).max(at));
             }
-            if !matches!(basic, Basic::Outage(_)) {
-                length = Duration::ZERO;
-            }
+            length = match basic {
+                Basic::Outage(_) => length,
+                // Many variants find no file to damage.
+                DAMAGE => length + CALM * 2,
+                _ => Duration::ZERO,
+            };
         }
         Purpose::Windows(first) => {
             episodes.first = Some(first);
@@ -310,10 +323,6 @@ pub(super) fn draw(
         _ => {}
     }
 
-    let dense = match purpose {
-        Purpose::Mixed(mixed) if mixed.is_dense => Some(&mixed.mix),
-        _ => None,
-    };
     let prepared = episodes.prepared.len();
     let mut chain = Chain {
         has_outage: episodes.outage.is_some(),

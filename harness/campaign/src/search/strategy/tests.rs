@@ -110,7 +110,7 @@ fn only_the_store_is_searched_with_local_reads() {
     for (space, expected) in [(built_in("store"), 3), (etcd(), 0)] {
         let mut search = Search::new(Plan { space, ..search(None, 1).plan });
         let mut corpus = Corpus::default();
-        let jobs: Vec<Job> = (0..40).map(|_| search.step(&mut corpus)).collect();
+        let jobs: Vec<Job> = (0..80).map(|_| search.step(&mut corpus)).collect();
         let local = jobs.iter().filter(|job| has(job, "--read-mode=local"));
         let workloads: BTreeSet<_> =
             local.flat_map(|job| combined::workload_names(&job.spec.workload)).collect();
@@ -273,21 +273,22 @@ fn the_first_runs_have_every_workload() {
 
 #[test]
 fn long_runs_follow_the_basics_and_never_precede_them() {
-    let space = adapted(&format!("limits = ['failover under 9s']\n{}", mine("")), "").unwrap();
+    let space = adapted(&format!("limit = ['failover under 9s']\n{}", mine("")), "").unwrap();
     let basics = basics::list(&space.faults(World::Sealed), 3).len();
     assert_eq!(space.failover_limits.len(), 1);
     let jobs = jobs(space);
-    assert!(jobs[..basics].iter().all(|job| job.spec.time_limit.as_secs() < 13));
+    assert!(jobs[..basics].iter().all(|job| job.spec.time_limit.as_secs() < 15));
     let longest = |jobs: &[Job]| {
         jobs.iter().flat_map(|job| &job.spec.steps).map(|step| step.length.as_secs()).max()
     };
     assert_eq!(longest(&jobs[basics..=basics]), Some(12));
-    assert!(longest(&jobs[..basics + 8]) > Some(15) && longest(&jobs) > Some(60));
+    assert!(longest(&jobs[..basics + 13]) > Some(15) && longest(&jobs) > Some(60));
 }
 
 /// A simulated search of a system with a failover of 300 ms, whose basics are made.
 fn past_the_basics() -> (Search, Corpus) {
-    let space = adapted(&mine(""), "").unwrap();
+    let text = mine("").replacen("'true'", "'true', '{{ peers | length }}'", 1);
+    let space = adapted(&text, "").unwrap();
     let measured = serde_json::json!({ "measured": { "failovers": [0.3] } });
     let mut corpus: Corpus = serde_json::from_value(measured).unwrap();
     corpus
@@ -523,7 +524,9 @@ fn most_runs_leave_out_the_trigger_of_an_accepted_finding() {
         let mut search = search(Some(World::Sealed), 1);
         let mut corpus = Corpus::default();
         corpus.accepted_triggers.extend(triggers);
-        (0..60).filter(|_| kinds_of(&search.step(&mut corpus)).any(|kind| kind == "kill")).count()
+        let jobs = Vec::from_iter((0..150).map(|_| search.step(&mut corpus)));
+        // The basics have every fault.
+        jobs[20..].iter().filter(|job| kinds_of(job).any(|kind| kind == "kill")).count()
     };
     let fewer = kills(&[nemesis::FaultClass::Restart]);
     assert!(fewer > 0 && fewer < kills(&[]) / 2, "{fewer}");

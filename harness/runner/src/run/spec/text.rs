@@ -186,7 +186,7 @@ mod tests {
         --interval=90s --fault-order=swarm --faults-at-once=3 --keep-quorum --disk-model=posix \
         --first-start=unsynced --near=1s --await-recovery --stop-at=1s --election-limit=1s --role-interval=1s \
         --stop-at-crash --crash-stacks --control=loss --waive=cluster --rate-probe --with-operations=compact --paced --spares=none --warm-up=1s \
-        --episodes --ending=power-loss --property=p --judge-as=local --recovery-limit=1s --settle=2s \
+        --episodes --episode-gap=1s --mixed=1s --ending=power-loss --property=p --judge-as=local --recovery-limit=1s --settle=2s \
         --final-reads=each-leader --compare-every=3s --check-budget=4s --check-memory-budget=1MiB \
         --out=o --json --quiet --keep-data --time-limit=5s --world=sealed --seed=6 --runs=2 \
         --fail-fast --platform=loopback --fabric=iptables --hold --full-log --leak-clock \
