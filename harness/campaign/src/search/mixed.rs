@@ -103,7 +103,7 @@ impl Mixed {
         Mixed {
             is_dense,
             has_smallest_limits: rng.random_bool(if mix.is_pure_storm() { 0.7 } else { 0.9 }),
-            has_five_nodes: has_storms
+            has_five_nodes: (has_storms || space.added_nodes.is_none())
                 && plan.has(Technique::FiveNodes)
                 && [2, 8, 11].contains(&(number % 14)),
             has_storm_crashes: plan.has(Technique::Restarts),

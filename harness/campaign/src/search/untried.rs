@@ -105,3 +105,13 @@ fn windows(progress: &[Progress]) -> Option<String> {
     let parts = Vec::from_iter(open.map(part));
     (!parts.is_empty()).then(|| format!("injection points: {}", parts.join(", ")))
 }
+
+#[cfg(test)]
+#[test]
+fn the_basic_runs_that_are_left_come_first() {
+    let mut state = State::default();
+    state.basics = ["kill", "kill all", "command before power-loss"].map(str::to_owned).into();
+    state.corpus.basics.insert("kill".to_owned());
+    let sentences = describe_untested_parts(&state, &Evaluation::default(), &[]);
+    assert_eq!(sentences[0], "basic runs (2): kill all, command before power-loss");
+}
