@@ -80,6 +80,12 @@ impl Injector {
         self.control.note_states();
         let context = self.context(index);
         record.parameters["quorum_left"] = context.leaves_quorum(hit.nodes.len()).into();
+        if hit.is_in_first_start {
+            // The start of the cluster has healed it.
+            record.healed_time = Some(0);
+            record_observation(&mut record, "install", self.evidence(strike.effect, hit));
+            return report(record);
+        }
         if strike.effect == Effect::Pause {
             self.holds.note_stall(index);
         }
@@ -172,5 +178,6 @@ fn description(struck: &Struck, hit: &Hit, nodes: usize) -> String {
     };
     let side = if trigger.is_after { "after" } else { "before" };
     let name: String = hit.name.chars().take(NAME_MAX).collect();
-    format!("{fault} {names}, right {side} n{} {deed} {name}", hit.node).trim_end().to_owned()
+    let when = if hit.is_in_first_start { " during the first start" } else { "" };
+    format!("{fault} {names}{when}, right {side} n{} {deed} {name}", hit.node).trim_end().to_owned()
 }

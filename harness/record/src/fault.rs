@@ -85,6 +85,11 @@ impl FaultRecord {
         self.installed_time.is_some()
     }
 
+    /// Whether the fault was over before the run began, because it hit the first start of the nodes.
+    pub fn was_in_first_start(&self) -> bool {
+        self.healed_time == Some(0)
+    }
+
     /// Whether the fault may have had an effect by `time`.
     pub fn had_begun_by(&self, time: u64) -> bool {
         self.install_began().is_some_and(|began| began <= time)

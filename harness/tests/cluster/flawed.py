@@ -24,6 +24,12 @@ def serve(ip: str, port: str, data: str, switch: str) -> None:
     if switch == "stores-elsewhere":
         path = "/tmp/registers"
     is_restarted = os.path.exists(path)
+    if switch == "needs-its-identity":
+        identity = pathlib.Path(data, "identity")
+        if not identity.exists():
+            identity.write_text("n1")
+        if not identity.read_text():
+            sys.exit("the identity is empty")
     with open(path, "a+") as log:
         log.seek(0)
         registers = dict(json.loads(line) for line in log)

@@ -21,6 +21,7 @@ pub(crate) fn tests() -> Vec<Test> {
         simulated("a_documented_loss_is_no_crash_point", a_documented_loss).in_full_tier(),
         simulated("a_cluster_that_never_starts_fails_a_suite", a_cluster_that_never_starts),
         simulated("the_heal_of_a_disk_leaves_a_killed_node_down", a_kill_during_a_heal),
+        simulated("a_crash_in_the_first_start_is_found", a_crash_in_the_first_start),
         real("a_hang_counts_although_it_does_not_repeat", a_rare_hang),
         real("a_cluster_gets_back_the_time_that_it_waited_for_a_core", a_busy_machine),
         real("a_run_that_is_killed_is_not_forgiven", a_killed_run),
@@ -115,6 +116,21 @@ fn a_documented_loss() {
 
 fn a_cluster_that_never_starts() {
     expect(&with_suite("never-starts", "sealed", "kill"), 1, SUITE, "1. No start of n1");
+}
+
+fn a_crash_in_the_first_start() {
+    let step = format!("{RUN} --step '0s for 100ms: kill one, after create'");
+    folder_with("correct").shell(&format!("harness run {step}")).assert_code(0);
+    let dir = folder_with("needs-its-identity");
+    let failed = dir.shell(&format!("harness run {step} --quiet"));
+    failed.assert_code(1);
+    expect(&dir, 0, RUN, "");
+    expect(
+        &dir,
+        1,
+        "crash-points plain/latest --crash=kill --jobs=1 --findings=1",
+        "in the first start",
+    );
 }
 
 fn a_kill_during_a_heal() {

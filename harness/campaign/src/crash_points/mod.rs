@@ -37,6 +37,7 @@ use tracer::events::{Event, Kind};
 use tracer::triggers::{Scope, Trigger};
 use workloads::plural::format_count;
 
+use self::moments::{Moment, Phase};
 use self::source::Moments;
 use crate::acceptance::{Accepted, AcceptedFile, EntryReport};
 use crate::evaluation::{Campaign, RunStatus, Waivers, current_commit};
@@ -50,7 +51,7 @@ use crate::grouping::Occurrence;
 use crate::outcome::{RunOutcome, RunPurpose};
 use crate::scheduling::{ControlGroup, Driver, FinishedRun, RequiredFaults, RunPlan, read_outcome};
 
-/// The time from which events are counted. The nodes are already serving, and no client has sent a request yet.
+/// The time from which the events of the load are counted. The nodes are already serving, and no client has sent a request yet.
 const START: Duration = Duration::from_millis(1);
 /// Maximum time until a crash is healed. That time is also limited to a quarter of the run.
 const LENGTH_MAX: Duration = Duration::from_secs(3);
@@ -120,28 +121,35 @@ struct Search {
     length: Duration,
     /// The time of the last crash point. The rest of the run lets the nodes serve again, and show what they lost.
     end: Duration,
+    /// Whether the first start of the nodes has crash points too.
+    crashes_first_start: bool,
     folder: PathBuf,
 }
 
 /// The name of the folder of the run with a crash at this moment.
-fn slot(moment: &Trigger) -> String {
+fn slot(moment: &Moment) -> String {
     match moment.to_string().split_once(", ") {
-        Some((_, event)) if moment.number != NEVER => event.replace(',', "").replace(' ', "-"),
+        Some((_, event)) if moment.trigger.number != NEVER => {
+            event.replace(',', "").replace(' ', "-")
+        }
         _ => "without".to_owned(),
     }
 }
 
 impl Search {
     /// Writes the scenario with a crash at this moment, in a folder such as `after-answer-17-of-n2`.
-    fn job(&self, moment: &Trigger, observe: Option<Observation>) -> io::Result<Job> {
+    fn job(&self, moment: &Moment, observe: Option<Observation>) -> io::Result<Job> {
         let slot = slot(moment);
         let mut spec = self.spec.clone().step(Step {
-            at: START,
+            at: match moment.phase {
+                Phase::FirstStart => Duration::ZERO,
+                Phase::Load => START,
+            },
             length: self.length,
-            fault: FaultSpec::named(self.fault, Some(&moment.to_string()))
+            fault: FaultSpec::named(self.fault, Some(&moment.trigger.to_string()))
                 .map_err(io::Error::other)?,
             // Each moment tears writes in its own way.
-            seed: Some(StepSeed(moment.number)),
+            seed: Some(StepSeed(moment.trigger.number)),
         });
         spec.observe = observe;
         let about = format!("A {} at an exact crash point: {moment}.", self.fault);
@@ -159,16 +167,27 @@ impl Search {
         args: &CrashPointsSpec,
         accepted: &Accepted,
         driver: &mut Driver<'_>,
-    ) -> anyhow::Result<Vec<Trigger>> {
+    ) -> anyhow::Result<Vec<Moment>> {
         let mut events = Vec::new();
         for kind in [Kind::Sync, Kind::Answer] {
-            let Some(of_sort) = self.events(runs, accepted, driver, kind)? else {
+            let Some(of_sort) = self.events(runs, accepted, driver, kind, Phase::Load)? else {
                 return Ok(Vec::new());
             };
             events.extend(of_sort);
         }
+        let mut early = Vec::new();
+        if self.crashes_first_start {
+            let Some(found) = self.events(runs, accepted, driver, Kind::Sync, Phase::FirstStart)?
+            else {
+                return Ok(Vec::new());
+            };
+            early = found;
+        }
         let scope = if args.scope == Crashing::All { Scope::All } else { Scope::One };
-        let moments = moments::all(&events, scope, args.crash);
+        let [of_load, of_first_start] =
+            [&events, &early].map(|it| moments::all(it, scope, args.crash));
+        let moments = moments::merged(of_load, of_first_start);
+        events.extend(early);
         let count =
             |fits: fn(Kind) -> bool| events.iter().filter(|event| fits(event.kind)).count() as u64;
         output::note(&format!(
@@ -185,7 +204,7 @@ impl Search {
         Ok(moments)
     }
 
-    /// Records the file events or the socket events of the run, depending on `kind`, with a trigger that never fires.
+    /// Records the file events or the socket events of a phase, depending on `kind`, with a trigger that never fires.
     /// They need separate runs, because waiting for socket writes changes the order of threads. `None` if the run is
     /// inconclusive.
     fn events(
@@ -194,11 +213,13 @@ impl Search {
         accepted: &Accepted,
         driver: &mut Driver<'_>,
         kind: Kind,
+        phase: Phase,
     ) -> anyhow::Result<Option<Vec<Event>>> {
         let mut never = Trigger::after(kind);
         never.number = NEVER;
         let observation = Observation { functions_from: Some(NEVER), ..Observation::default() };
-        let Job { spec, slot, .. } = self.job(&never, Some(observation))?;
+        let Job { spec, slot, .. } =
+            self.job(&Moment { phase, trigger: never }, Some(observation))?;
         let request = Request::new(spec.clone(), &self.folder.join(RUNS).join(slot));
         let Some(run) = Pool::new(runs, 1).one((), request).context("cannot start a run")? else {
             return Ok(None);
@@ -235,7 +256,10 @@ impl Search {
         }
         let mut events = observation::observed(run.with_results()?.folder())?.events;
         run.remove();
-        let times = START.as_nanos() as i64..self.end.as_nanos() as i64;
+        let times = match phase {
+            Phase::FirstStart => i64::MIN..0,
+            Phase::Load => START.as_nanos() as i64..self.end.as_nanos() as i64,
+        };
         events.retain(|event| {
             times.contains(&event.time) && event.kind.is_of_socket() == kind.is_of_socket()
         });
@@ -287,7 +311,9 @@ pub fn crash_points(runs: &ChildRuns, args: &CrashPointsSpec) -> anyhow::Result<
     driver.jobs = jobs;
     let length = (spec.time_limit / 4).min(LENGTH_MAX);
     let end = spec.time_limit - length * 3 / 2;
-    let search = Search { spec, fault: args.crash.fault(), length, end, folder };
+    let crashes_first_start = subject.adapter_file.survives_crash_in_first_start();
+    let search =
+        Search { spec, fault: args.crash.fault(), length, end, crashes_first_start, folder };
     let moments =
         if can_run { search.moments(runs, args, &accepted, &mut driver)? } else { Vec::new() };
     let mut source = Moments::new(&search, &moments, began + args.budget, args.findings);

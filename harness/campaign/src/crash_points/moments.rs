@@ -1,11 +1,53 @@
 //! Orders the crash points, so that a search which ends early has still sampled the whole run.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use tracer::events::{Event, Kind};
 use tracer::triggers::{Scope, Trigger};
 
 use super::CrashKind;
+
+/// One in this many crash points is in the first start, until those are used up.
+const FIRST_START_EVERY: usize = 5;
+
+/// The part of a run in which the events of a crash point are counted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Phase {
+    FirstStart,
+    Load,
+}
+
+/// A crash point.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Moment {
+    pub(super) phase: Phase,
+    pub(super) trigger: Trigger,
+}
+
+impl fmt::Display for Moment {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.phase {
+            Phase::FirstStart => write!(f, "{} in the first start", self.trigger),
+            Phase::Load => self.trigger.fmt(f),
+        }
+    }
+}
+
+/// Merges the crash points of both phases.
+pub(super) fn merged(of_load: Vec<Trigger>, of_first_start: Vec<Trigger>) -> Vec<Moment> {
+    let mut early =
+        of_first_start.into_iter().map(|trigger| Moment { phase: Phase::FirstStart, trigger });
+    let mut all = Vec::new();
+    for trigger in of_load {
+        all.push(Moment { phase: Phase::Load, trigger });
+        if (all.len() + 1).is_multiple_of(FIRST_START_EVERY) {
+            all.extend(early.next());
+        }
+    }
+    all.extend(early);
+    all
+}
 
 /// A kind of crash point, such as "before an fsync".
 struct CrashPointKind {

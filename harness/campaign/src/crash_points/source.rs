@@ -10,8 +10,8 @@ use quick_junit::Report;
 use report::{disk_losses, words};
 use runner::run::command_line::{quoted, with_arguments};
 use runner::run::records::own_files;
-use tracer::triggers::Trigger;
 
+use super::moments::Moment;
 use super::{Crashed, Search, slot};
 use crate::evaluation::{Campaign, CampaignFacts, Evaluation, RunCounts, RunStatus};
 use crate::executor::folder::{INDEX, JUNIT};
@@ -23,8 +23,8 @@ use crate::scheduling::{FollowUps, PlannedRun, RequiredFaults, RunFeedback, RunS
 /// The crash points that a search tries, and its progress.
 pub(super) struct Moments<'a> {
     search: &'a Search,
-    all: &'a [Trigger],
-    waiting: std::slice::Iter<'a, Trigger>,
+    all: &'a [Moment],
+    waiting: std::slice::Iter<'a, Moment>,
     /// The folders of the crash points whose runs have ended, also under an interrupted command.
     tried: BTreeSet<String>,
     deadline: Instant,
@@ -46,15 +46,16 @@ impl RunSource for Moments<'_> {
         {
             return Vec::new();
         }
-        let moment = self.waiting.find(|moment| !self.tried.contains(&slot(moment)));
-        let job = moment.map(|moment| self.search.job(moment, None));
-        let Some(job) = job.and_then(|job| job.map_err(|error| self.error = Some(error)).ok())
+        let Some(moment) = self.waiting.find(|moment| !self.tried.contains(&slot(moment))) else {
+            return Vec::new();
+        };
+        let Ok(job) = self.search.job(moment, None).map_err(|error| self.error = Some(error))
         else {
             return Vec::new();
         };
         let name = job.name.clone();
-        let mut planned = PlannedRun::new(job, RunPurpose::Case(name.clone()));
-        planned.plan.required_faults = RequiredFaults::CrashAt(name);
+        let mut planned = PlannedRun::new(job, RunPurpose::Case(name));
+        planned.plan.required_faults = RequiredFaults::CrashAt(moment.trigger.to_string());
         vec![planned]
     }
 
@@ -98,7 +99,7 @@ impl<'a> Moments<'a> {
     pub(super) fn new(
         search: &'a Search,
 
-        all: &'a [Trigger],
+        all: &'a [Moment],
         deadline: Instant,
         failed_max: u32,
     ) -> Moments<'a> {

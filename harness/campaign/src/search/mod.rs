@@ -29,6 +29,7 @@ mod hunted;
 
 pub mod confirm;
 mod exploration;
+mod first_start;
 mod load;
 mod measured;
 pub mod merge;

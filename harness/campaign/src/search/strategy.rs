@@ -14,6 +14,7 @@ use super::chain::Chain;
 use super::chain::faults::Choice;
 use super::corpus::Corpus;
 use super::draw::Draw;
+use super::first_start;
 use super::places::{Occupancy, Usage};
 use super::plan::Plan;
 use super::switches::{Kind, Switches};
@@ -198,7 +199,7 @@ impl Search {
             )
             .max(REAL_RUN_MIN),
         };
-        let started = Draw {
+        let mut started = Draw {
             plan: &self.plan,
             corpus,
             world,
@@ -207,6 +208,7 @@ impl Search {
             length_max,
         }
         .run(rng);
+        first_start::add_crash(&mut started, space, rng);
         corpus.count(&started);
         self.start(corpus, started, seed)
     }

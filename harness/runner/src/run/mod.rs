@@ -195,6 +195,10 @@ pub fn build_system_and_cluster(
     let moved = options.setup.as_ref().is_some_and(|setup| setup.get(&processes::MOVED) > 0);
     let cluster = cluster.with_services(options.adapter_file().services(spec.nodes));
     let mut cluster = cluster.with_positions_of(system.clone());
+    let mut strikes = options.plan.iter().filter_map(nemesis::faults::event_triggered_fault);
+    if strikes.any(|strike| strike.trigger.reaches_first_start(strike.from)) {
+        cluster.expect_faults_in_first_start();
+    }
     cluster.may_have_single_copies = options.adapter.is_some();
     let programs =
         upgrade::programs(spec, &options.adapter_file()).map_err(std::io::Error::other)?;

@@ -1,6 +1,7 @@
 //! The scenario file.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use report::files::{self, WriteError};
 use serde::{Deserialize, Serialize};
@@ -23,6 +24,10 @@ pub struct Scenario {
     /// The purpose of the scenario, in a sentence or two.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub about: String,
+    /// Whether Breakwater wrote a step that reaches the first start. In the files that earlier releases wrote, such a
+    /// step began to wait when the cluster served.
+    #[serde(default, rename = "reaches-first-start", skip_serializing_if = "std::ops::Not::not")]
+    reaches_first_start: bool,
     /// Options of the run.
     #[serde(default)]
     pub options: Options,
@@ -84,7 +89,8 @@ pub enum ScenarioError {
 impl Scenario {
     /// A scenario of these steps.
     pub fn new(about: String, options: Options, steps: Vec<Step>) -> Scenario {
-        Scenario { format: FORMAT, about, options, steps, finding: None }
+        let reaches_first_start = steps.iter().any(Step::reaches_first_start);
+        Scenario { format: FORMAT, about, reaches_first_start, options, steps, finding: None }
     }
 
     /// Reads a file, or a built-in scenario.
@@ -116,6 +122,12 @@ impl Scenario {
             return Err(ScenarioError::Option { path, name });
         }
         self.options.keep_earlier_defaults();
+        if !self.reaches_first_start && (self.options.is_recorded() || self.finding.is_some()) {
+            for step in self.steps.iter_mut().filter(|step| step.reaches_first_start()) {
+                step.at = Duration::from_nanos(1);
+            }
+        }
+        self.reaches_first_start = self.steps.iter().any(Step::reaches_first_start);
         super::sort(&mut self.steps, |step| step);
         Ok(self)
     }
@@ -187,6 +199,20 @@ pub(super) mod tests {
         let scenario = Scenario::new("Why.".to_owned(), options, steps);
         assert_eq!(written(&scenario.text()).unwrap(), scenario);
         assert_eq!(scenario.kinds(), ["kill", "pause"]);
+    }
+
+    #[test]
+    fn a_step_that_an_earlier_release_recorded_stays_out_of_the_first_start() {
+        let mut recorded = Options::default();
+        recorded.set("check-time-budget", "1m");
+        recorded.set("fabric", "auto");
+        let steps = vec!["0s for 1s: kill one, after sync".parse().unwrap()];
+        let reaches = |text: &str| written(text).unwrap().steps[0].reaches_first_start();
+        let earlier = |text: &str| text.replace("reaches-first-start = true", "");
+        let text = Scenario::new(String::new(), recorded, steps.clone()).text();
+        assert!(reaches(&text) && !reaches(&earlier(&text)));
+        let by_hand = Scenario::new(String::new(), Options::default(), steps).text();
+        assert!(reaches(&earlier(&by_hand)));
     }
 
     #[test]

@@ -78,6 +78,11 @@ impl Step {
         self.fault.trigger().is_some()
     }
 
+    /// Whether the step already counts the events of the first start of the nodes.
+    pub fn reaches_first_start(&self) -> bool {
+        self.fault.trigger().is_some_and(|trigger| trigger.reaches_first_start(self.at))
+    }
+
     /// Whether the step names the node that the previous step has hit.
     pub fn names_same(&self) -> bool {
         self.fault.target == Target::Same

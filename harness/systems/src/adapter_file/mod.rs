@@ -587,6 +587,15 @@ impl Adapter {
         !self.cluster.init.is_empty()
     }
 
+    /// Whether a node is expected to survive a crash during its first start. If its later starts differ from the first,
+    /// only an operator could tell which kind of start such a node needs.
+    pub fn survives_crash_in_first_start(&self) -> bool {
+        !self.hunt().spare_first_start
+            && !self.has_services()
+            && self.node.restart.is_empty()
+            && !self.facts.variables.iter().any(|variable| variable == "first")
+    }
+
     /// Whether the adapter file has a command that follows the heal of all faults.
     pub fn has_after_heal(&self) -> bool {
         !self.cluster.after_heal.is_empty()

@@ -417,6 +417,8 @@ pub struct HuntRanges {
     pub local_reads: Vec<String>,
     /// The beginnings of the names of the system's own modules, such as `my_db::`; empty if all are its own.
     pub own_code: Vec<String>,
+    /// Whether `hunt` and `crash-points` must not crash a node during its first start.
+    pub spare_first_start: bool,
     /// Whether the system is the one that the simulation runs.
     pub simulation: bool,
 }

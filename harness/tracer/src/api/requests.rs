@@ -94,6 +94,10 @@ pub enum Request {
     HealStrike(usize),
     /// Cancels the triggered faults whose event has not occurred. Empty response.
     EndStrikes,
+    /// Asks for the reports that [`Request::NextStrike`] has not fetched, and leaves them there. Answered by a list.
+    PeekStrikes,
+    /// Lets no further event count until [`Request::Begin`]. Empty response.
+    EndFirstStart,
     /// Asks which child processes of a node died of a signal since the last such request. Answered by a list of
     /// [`SignalledChild`].
     SignalledChildren(u16),

@@ -108,6 +108,12 @@ impl Trigger {
         Trigger { name: format!("{start}{name}"), ..Trigger::after(kind) }
     }
 
+    /// Whether a wait for this event that begins `at` this time of the run includes the first start of the nodes.
+    /// Nobody leads then, and no earlier step has hit a node.
+    pub fn reaches_first_start(&self, at: Duration) -> bool {
+        at.is_zero() && self.whose.is_none()
+    }
+
     /// Whether an event of the trigger's kind with this name matches.
     pub fn matches_name(&self, name: &str) -> bool {
         match self.kind {
@@ -229,7 +235,7 @@ pub struct Strike {
     pub trigger: Trigger,
     /// The fault.
     pub effect: Effect,
-    /// The time since the beginning of the run from which events count.
+    /// The time since the beginning of the run from which events count; see [`Trigger::reaches_first_start`].
     pub from: Duration,
     /// The time from the event to the heal.
     pub length: Duration,
@@ -253,8 +259,11 @@ pub struct Struck {
 /// A triggered fault that has fired.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hit {
-    /// Nanoseconds since the beginning of the run.
+    /// Nanoseconds since the beginning of the run; zero in the first start.
     pub time: u64,
+    /// Whether the fault came before the beginning of the run, in the first start of the nodes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_in_first_start: bool,
     /// The node of the event.
     pub node: u16,
     /// The name of the event.

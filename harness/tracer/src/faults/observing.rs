@@ -97,6 +97,10 @@ impl World {
 
     fn record_occurrence(&mut self, event: Occurrence, triggers_fault: bool) {
         let Some(wanted) = &self.observing.wanted else { return };
+        // No fault could hit such an event.
+        if self.triggered_faults.is_in_setup {
+            return;
+        }
         if self.observing.observed.events.len() == RECORDS_MAX {
             self.observing.observed.is_cut_short = true;
             return;

@@ -64,6 +64,8 @@ pub(crate) struct TriggeredFaults {
     pending: Vec<Pending>,
     /// The time of the world at which the run began.
     pub(crate) began: Option<u64>,
+    /// Whether the first program is setting the cluster up, after a first start in which events counted.
+    pub(crate) is_in_setup: bool,
     has_ended: bool,
     /// The nodes that the first program last saw leading.
     pub(crate) leaders: Vec<u16>,
@@ -78,13 +80,16 @@ pub(crate) struct TriggeredFaults {
 
 impl TriggeredFaults {
     pub(crate) fn new(faults: &[Strike], holds_all: bool) -> TriggeredFaults {
-        let pending = |fault: &Strike| Pending {
-            fault: fault.clone(),
-            from: u64::MAX,
-            seen: 0,
-            stage: Stage::Waiting,
-            is_held: holds_all || fault.trigger.whose == Some(Whose::Same),
-            same: None,
+        let pending = |fault: &Strike| {
+            let is_early = fault.trigger.reaches_first_start(fault.from);
+            Pending {
+                fault: fault.clone(),
+                from: if is_early { 0 } else { u64::MAX },
+                seen: 0,
+                stage: Stage::Waiting,
+                is_held: holds_all && !is_early || fault.trigger.whose == Some(Whose::Same),
+                same: None,
+            }
         };
         TriggeredFaults {
             pending: faults.iter().map(pending).collect(),
@@ -108,7 +113,18 @@ impl TriggeredFaults {
             .all(|group| group.nodes.contains_key(&one) == group.nodes.contains_key(&other))
     }
 
+    /// Lets no fault fire until the run begins. An event that has not ended yet does not count.
+    pub(crate) fn end_first_start(&mut self) {
+        self.is_in_setup = true;
+        self.disarm();
+        for pending in self.pending.iter_mut().filter(|it| matches!(it.stage, Stage::Due(..))) {
+            pending.stage = Stage::Waiting;
+            pending.seen -= 1;
+        }
+    }
+
     pub(crate) fn begin(&mut self, now: u64) {
+        self.is_in_setup = false;
         self.began = Some(now);
         for pending in &mut self.pending {
             let from = u64::try_from(pending.fault.from.as_nanos()).unwrap_or(u64::MAX);
@@ -302,8 +318,16 @@ impl World {
                 }
             }
         }
-        let time = self.clock.now - self.triggered_faults.began.unwrap_or(0);
-        let hit = Hit { time, node: event.node, name: event.name, nodes, lost };
+        let began = self.triggered_faults.began;
+        let time = began.map_or(0, |began| self.clock.now - began);
+        let hit = Hit {
+            time,
+            is_in_first_start: began.is_none(),
+            node: event.node,
+            name: event.name,
+            nodes,
+            lost,
+        };
         let hit = if hit.nodes.is_empty() {
             Err("there was no node for the fault to hit".to_owned())
         } else {
@@ -408,6 +432,23 @@ mod tests {
         assert_eq!(struck(&mut of_same), None);
         of_same.arm(0, Some(2));
         assert_eq!(struck(&mut of_same), Some(2));
+    }
+
+    #[test]
+    fn only_a_wait_from_zero_counts_the_events_of_the_first_start() {
+        let from = |millis| {
+            let from = std::time::Duration::from_millis(millis);
+            let trigger = "one, after sync".parse().unwrap();
+            let strike = Strike { trigger, effect: Effect::Kill, from, length: from, seed: 0 };
+            TriggeredFaults::new(&[strike], true)
+        };
+        assert_eq!(struck(&mut from(1)), None);
+        let mut faults = from(0);
+        assert_eq!(struck(&mut faults), Some(1));
+        faults.end_first_start();
+        assert_eq!(struck(&mut faults), None);
+        faults.begin(0);
+        assert_eq!(struck(&mut faults), Some(1));
     }
 
     #[test]

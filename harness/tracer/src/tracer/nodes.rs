@@ -175,6 +175,11 @@ impl World {
                 Ok(Value::Null)
             }
             Request::NextStrike => serde_json::to_value(self.triggered_faults.reports.pop_front()),
+            Request::PeekStrikes => serde_json::to_value(&self.triggered_faults.reports),
+            Request::EndFirstStart => {
+                self.triggered_faults.end_first_start();
+                Ok(Value::Null)
+            }
             Request::HealStrike(index) => serde_json::to_value(self.heal_triggered_fault(index)),
             Request::Leaders(nodes) => {
                 self.triggered_faults.leaders = nodes;

@@ -309,7 +309,8 @@ pub(super) fn draw(
         Purpose::Windows(first) => {
             episodes.first = Some(first);
             if first.cause.timing == Timing::Early {
-                at = Duration::ZERO;
+                // From zero on, the events of the first start would count too.
+                at = Duration::from_millis(1);
             }
         }
         Purpose::Outage(outage) => {

@@ -238,6 +238,14 @@ pub(in crate::run) struct CrashScanner {
 }
 
 impl CrashScanner {
+    /// Whether the latest process of a node has logged a crash that nothing can excuse.
+    pub(in crate::run) fn has_crashed(log: &Path, expected: &Expected, rules: &LogRules) -> bool {
+        let last_line = expected.process_start().checked_sub(1);
+        let mut scanner = CrashScanner { last_line, ..CrashScanner::default() };
+        // The second call judges the last entry.
+        (0..2).any(|_| scanner.finds_crash(log, expected, rules))
+    }
+
     /// Whether a crash that nothing can excuse has appeared in the log. The last entry counts only from the call after
     /// its first line, because the rest of the entry may excuse it.
     pub(in crate::run) fn finds_crash(
@@ -247,7 +255,8 @@ impl CrashScanner {
         rules: &LogRules,
     ) -> bool {
         let is_crash = |entry: &Entry| {
-            let may_give_up = expected.is_after_disk_fault(entry.first.offset);
+            // No later exit excuses a line of `logs.fatal`.
+            let may_give_up = expected.is_after_disk_fault(entry.first.offset) && !entry.is_flagged;
             entry.alarm.is_some_and(|alarm| alarm != Alarm::FatalLevel || !may_give_up)
                 && excuses::is_failure(entry, expected, rules)
         };

@@ -2,6 +2,7 @@
 
 mod control;
 mod ends;
+mod first_start;
 mod journal;
 mod restarts;
 mod services;
@@ -143,6 +144,7 @@ pub struct Cluster {
     starting: Mutex<BTreeMap<NodeId, String>>,
     /// The nodes that had finished when the first fault began.
     finished_before_faults: OnceLock<BTreeSet<NodeId>>,
+    first_start: Mutex<first_start::Faults>,
     runtime: Handle,
 }
 
@@ -185,6 +187,7 @@ impl Cluster {
             covered_exits: Mutex::default(),
             starting: Mutex::default(),
             finished_before_faults: OnceLock::new(),
+            first_start: Mutex::default(),
             runtime,
         }
     }
@@ -297,9 +300,13 @@ impl Cluster {
         self.disks.get(node).map_or_else(|_| self.data(node), |disk| disk.stored_data())
     }
 
-    /// Starts all nodes and waits until every one knows a leader. After a move this wait is
+    /// Starts all nodes and waits until every one knows a leader. After a move or a fault this wait is
     /// limited, because the run itself then shows whether they serve.
     pub async fn start(&self) -> Result<(), ClusterError> {
+        self.with_faults_of_first_start(self.start_and_move()).await
+    }
+
+    async fn start_and_move(&self) -> Result<(), ClusterError> {
         if !self.moves {
             return self.start_here().await;
         }
@@ -330,6 +337,7 @@ impl Cluster {
 
     async fn start_here(&self) -> Result<(), ClusterError> {
         self.start_services().await?;
+        self.await_end_of_first_start().await?;
         let began = Instant::now();
         let limit = self.system.start_limit();
         let mut formed = false;

@@ -10,7 +10,9 @@ use super::main_phase::{Faults, Healed, Loaded};
 use super::recording::Running;
 use super::recovery::Recovery;
 use super::{control, each_leader, expiry};
+use crate::failure::Failure;
 use crate::run::load::runner::RunnerError;
+use crate::run::nodes::cluster::Cluster;
 use crate::run::nodes::positions;
 use crate::run::process::overtime;
 
@@ -114,7 +116,7 @@ async fn allow_more_time(
     let mut longer = run.options.clone();
     while recovery.time.is_none_or(|time| time > recovery.limit) {
         let limit = overtime::extend(healed, fair);
-        if limit <= recovery.limit || run.cluster.has_crashed_node() {
+        if limit <= recovery.limit || is_down_by_crash(run.cluster, recovery) {
             break;
         }
         let waited = recovery.time.unwrap_or_else(|| healed.elapsed());
@@ -133,6 +135,14 @@ async fn allow_more_time(
     }
     overtime::end();
     Ok(())
+}
+
+/// Whether a node has exited, or each node that has missed the limit has logged a crash. The run has failed then, and
+/// more time cannot change that.
+fn is_down_by_crash(cluster: &Cluster, recovery: &Recovery) -> bool {
+    let has_crashed = |it: &Failure| it.node.is_some_and(|node| cluster.has_logged_crash(node));
+    cluster.has_crashed_node()
+        || !recovery.failures.is_empty() && recovery.failures.iter().all(has_crashed)
 }
 
 /// Reads through each node, until each acknowledged write is on all nodes or the time to catch up is over.

@@ -69,6 +69,8 @@ pub(in crate::run) fn untested(
     };
     let installed = faults.iter().filter(|fault| fault.outcome == FaultOutcome::Installed);
     installed
+        // Such a fault tests whether the cluster forms.
+        .filter(|fault| !fault.was_in_first_start())
         .filter_map(|fault| {
             let reason = Some(reason(fault)?);
             Some(FaultRecord { outcome: FaultOutcome::Indeterminate, reason, ..fault.clone() })

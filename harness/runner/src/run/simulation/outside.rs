@@ -48,7 +48,7 @@ use crate::scenario::{LIMIT, Scenario, Step};
 /// The file with facts about the simulation, in the folder of the run.
 pub const WORLD: &str = "world.json";
 /// The run of the harness inside. It lacks the steps at events, so that they change nothing
-/// before they begin, unless the run has episodes or dependent steps.
+/// before they begin, unless they reach the first start, or the run has episodes or dependent steps.
 const INSIDE: &str = "inside.json";
 /// The adapter file that stands for a compose file. It may have passwords, so the harness inside removes it.
 pub(super) const TRANSLATION: &str = "inside-compose.toml";
@@ -164,7 +164,7 @@ fn trace(options: &ResolvedRun) -> anyhow::Result<Option<EndedSimulation>> {
     let listed = listed_storms::take_decisions(&mut inside.steps);
     let setup = Setup { listed, ..setup(options, Some(places.clone()))? };
     if !options.spec.episodes && !inside.steps.iter().any(Step::is_dependent) {
-        inside.steps.retain(|step| !step.is_at_event());
+        inside.steps.retain(|step| !step.is_at_event() || step.reaches_first_start());
     }
     // Limits are judged outside, so the same run can be held against other limits.
     inside.options.unset(LIMIT);

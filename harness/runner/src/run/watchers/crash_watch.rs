@@ -32,7 +32,11 @@ pub(in crate::run) struct CrashWatch<'a> {
 
 impl<'a> CrashWatch<'a> {
     pub(in crate::run) fn new(options: &'a ResolvedRun, cluster: &'a Cluster) -> CrashWatch<'a> {
-        CrashWatch { options, cluster, scanners: BTreeMap::new(), is_healed: false, crashed: None }
+        // A cluster that has lost a node in its first start may never have formed, so a load would test nothing.
+        let is_unformed =
+            cluster.had_fault_in_first_start() && !options.adapter_file().has_own_load();
+        let crashed = if is_unformed { cluster.crashed_nodes().pop() } else { None };
+        CrashWatch { options, cluster, scanners: BTreeMap::new(), is_healed: false, crashed }
     }
 
     /// Notes that all faults are healed, so that an exit is a crash from now on.
@@ -45,7 +49,7 @@ impl<'a> CrashWatch<'a> {
         &mut self,
         part: impl Future<Output = T>,
     ) -> Option<T> {
-        if !self.options.spec.stop_at_crash {
+        if !self.options.spec.stop_at_crash && self.crashed.is_none() {
             return Some(part.await);
         }
         self.crashed = self.crashed.or_else(|| self.exited_node());

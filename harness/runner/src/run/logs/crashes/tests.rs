@@ -202,6 +202,16 @@ fn the_scanner_waits_for_the_message_that_may_excuse_a_panic() {
 }
 
 #[test]
+fn only_a_crash_of_the_latest_process_makes_waiting_pointless() {
+    let (first, rules) = (format!("{PANIC}no vote\n"), LogRules::default());
+    let expected = Expected { process_starts: vec![0, first.len() as u64], ..Expected::default() };
+    for (second, has_crashed) in [("[ERROR] no leader\n", false), (first.as_str(), true)] {
+        let log = log(&format!("{first}{second}"));
+        assert_eq!(CrashScanner::has_crashed(log.path(), &expected, &rules), has_crashed);
+    }
+}
+
+#[test]
 fn an_exit_is_one_failure_with_the_crash_that_causes_it_and_with_no_other() {
     let (panic, thread) = (format!("{PANIC}no vote\n"), format!("{THREAD}{TRACEBACK}KeyError\n"));
     let (panicked, raised) = ("panicked: no vote, at a.rs", "KeyError, at f in s.py:3");

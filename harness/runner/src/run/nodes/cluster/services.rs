@@ -245,6 +245,7 @@ impl Cluster {
                 .filter_map(|&node| self.system.post_start(node, self.address(node))),
         );
         if !hooks.is_empty() {
+            self.end_faults_of_first_start().await?;
             let done = timeout(service.start_timeout, try_join_all(hooks)).await;
             let done = done.unwrap_or_else(|_| Err("`post-start` has not ended".to_owned()));
             done.map_err(|reason| self.not_ready(service, &reason))?;
@@ -324,9 +325,13 @@ impl Cluster {
                 ProcessState::Gone { status } => status.unwrap_or(-1),
                 _ => continue,
             };
-            if !self.follow_restart_policy(node)? && !service.is_finished_by(status) {
+            if self.follow_restart_policy(node)? || service.is_finished_by(status) {
+                continue;
+            }
+            if !(self.had_fault_in_first_start() && self.has_expected_end(node)) {
                 return Err(self.death(node, status, None));
             }
+            self.start_node(node)?;
         }
         Ok(())
     }

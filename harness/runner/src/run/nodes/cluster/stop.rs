@@ -14,7 +14,7 @@ use super::{Cluster, ClusterError, STOP_TIMEOUT};
 use crate::failure::{Failure, START, Signature, sentences};
 use crate::node_journal::Change;
 use crate::run::logs::agreement_logs::LogsOfRun;
-use crate::run::logs::crashes::{self, ProcessLog};
+use crate::run::logs::crashes::{self, CrashScanner, ProcessLog};
 use crate::run::logs::node_failures;
 
 /// The status of a process that SIGKILL has ended.
@@ -100,6 +100,13 @@ impl Cluster {
 
     pub fn has_crashed_node(&self) -> bool {
         !self.crashed_nodes().is_empty()
+    }
+
+    /// Whether the current process of `node` has logged a crash, which fails the run whatever follows.
+    pub(in crate::run) fn has_logged_crash(&self, node: NodeId) -> bool {
+        self.flush_log(node);
+        let (log, expected) = (self.log(node), self.expected(node));
+        self.with_log_rules(|rules| CrashScanner::has_crashed(&log, &expected, rules))
     }
 
     /// A sentence for each of the [`Cluster::crashed_nodes`], with its exit status and its error.
