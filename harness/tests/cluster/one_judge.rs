@@ -22,6 +22,7 @@ pub(crate) fn tests() -> Vec<Test> {
         simulated("a_cluster_that_never_starts_fails_a_suite", a_cluster_that_never_starts),
         simulated("the_heal_of_a_disk_leaves_a_killed_node_down", a_kill_during_a_heal),
         simulated("a_crash_in_the_first_start_is_found", a_crash_in_the_first_start),
+        simulated("a_crashed_node_gets_no_extra_time", no_extra_time),
         real("a_hang_counts_although_it_does_not_repeat", a_rare_hang),
         real("a_cluster_gets_back_the_time_that_it_waited_for_a_core", a_busy_machine),
         real("a_run_that_is_killed_is_not_forgiven", a_killed_run),
@@ -131,6 +132,16 @@ fn a_crash_in_the_first_start() {
         "crash-points plain/latest --crash=kill --jobs=1 --findings=1",
         "in the first start",
     );
+}
+
+fn no_extra_time() {
+    for (switch, seconds) in [("panics-and-stays-down", 2), ("stays-down", 9)] {
+        let dir = folder_with(switch);
+        let options = "--step '1s for 100ms: kill all' --election-limit=9s";
+        let ended = dir.shell(&format!("harness run {RUN} {options}"));
+        let facts = crate::nights::json(&dir.path().join("plain/latest/facts.json"));
+        assert_eq!(facts["recovery_limit"], seconds * 1_000_000_000_u64, "{ended:?}");
+    }
 }
 
 fn a_kill_during_a_heal() {

@@ -29,6 +29,7 @@ use super::space::Space;
 use super::steering::{Seen, Steering};
 use super::strategy::Started;
 use super::switches::{Kind, Pairs, Switch};
+use super::timeouts::Timeouts;
 use crate::outcome::GeneratedCase;
 
 /// The prefix of the coverage states that stand for a reached assertion.
@@ -149,6 +150,7 @@ impl Corpus {
         has_failed_node: bool,
     ) -> usize {
         let trial = &started.trial;
+        self.measured.select(Timeouts::of(space, &trial.spec));
         // Slow links, and nodes that are still behind, would distort the times.
         if !started.chain.is_dense {
             self.measured.add_history(run);

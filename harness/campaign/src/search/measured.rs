@@ -14,6 +14,7 @@ use runner::run::{RunSpec, World};
 use serde::{Deserialize, Serialize};
 use workloads::history::{Event, EventKind};
 
+use super::timeouts::Timeouts;
 use crate::executor::pool::ChildRun;
 
 /// Number of latest samples that are kept. Older ones are dropped, because the machine and the binaries may change.
@@ -64,14 +65,10 @@ impl Samples {
     }
 }
 
+/// The times that depend on the timeouts of a system.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct Measured {
-    /// Seconds until a real cluster served.
-    starts: Samples,
-    /// Seconds of virtual time until a simulated cluster served.
-    #[serde(rename = "sealed_starts")]
-    simulated_starts: Samples,
+struct Elections {
     /// Seconds from the loss of the leader until another node led.
     failovers: Samples,
     /// Like `failovers`, but after a kill, which the other nodes may notice at once.
@@ -80,6 +77,30 @@ pub(super) struct Measured {
     longest_vacancy: Duration,
     /// The longest time from the end of all faults until a node led again.
     longest_election: Duration,
+}
+
+impl Elections {
+    fn best_samples(&self) -> &Samples {
+        self.failovers.or(&self.failovers_after_kills)
+    }
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Measured {
+    /// Seconds until a real cluster served.
+    starts: Samples,
+    /// Seconds of virtual time until a simulated cluster served.
+    #[serde(rename = "sealed_starts")]
+    simulated_starts: Samples,
+    /// The elections of the runs with the default timeouts.
+    #[serde(flatten)]
+    usual: Elections,
+    /// The elections of the runs with short timeouts.
+    short: Elections,
+    /// The timeouts of the run that is being drawn or measured.
+    #[serde(skip)]
+    timeouts: Timeouts,
     has_one_leader: bool,
     /// Seconds that a successful operation took before the first fault of a run.
     latencies: Samples,
@@ -112,6 +133,25 @@ fn saturated_rate(events: &[Event]) -> Option<f64> {
 }
 
 impl Measured {
+    /// Lets all failover times, and the limits that follow from them, be those of runs with these `timeouts`.
+    pub(super) fn select(&mut self, timeouts: Timeouts) {
+        self.timeouts = timeouts;
+    }
+
+    fn elections(&self) -> &Elections {
+        match self.timeouts {
+            Timeouts::Usual => &self.usual,
+            Timeouts::Short => &self.short,
+        }
+    }
+
+    fn elections_mut(&mut self) -> &mut Elections {
+        match self.timeouts {
+            Timeouts::Usual => &mut self.usual,
+            Timeouts::Short => &mut self.short,
+        }
+    }
+
     pub(super) fn add_start(&mut self, run: &ChildRun, spec: &RunSpec) {
         if spec.is_simulated() {
             if let Some(serving) = run.results().and_then(|results| results.facts.began_at) {
@@ -176,10 +216,11 @@ impl Measured {
             if leader.is_none_or(|leader| fault.targets != [leader]) || overlapping.count() > 1 {
                 continue;
             }
+            let elections = self.elections_mut();
             let samples = if fault.kind == "kill" {
-                &mut self.failovers_after_kills
+                &mut elections.failovers_after_kills
             } else {
-                &mut self.failovers
+                &mut elections.failovers
             };
             // The old leader may still believe that it leads.
             let has_successor = |sample: &&RoleSample| {
@@ -194,7 +235,7 @@ impl Measured {
             match during.chain(after.find(|sample| has_leader(sample))).find(has_successor) {
                 Some(sample) => samples.add((sample.time - own.start) as f64 / 1e9),
                 None => {
-                    self.longest_vacancy = self
+                    elections.longest_vacancy = elections
                         .longest_vacancy
                         .max(Duration::from_nanos(own.end.saturating_sub(own.start)))
                 }
@@ -218,7 +259,8 @@ impl Measured {
             |fault: &&FaultRecord| fault.installed_time.is_some_and(|time| time < vacancy.end);
         let heals = faults.iter().filter(has_begun).map(|it| it.healed_time.unwrap_or(u64::MAX));
         let took = vacancy.end.saturating_sub(heals.fold(vacancy.start, u64::max));
-        self.longest_election = self.longest_election.max(Duration::from_nanos(took));
+        let longest = &mut self.elections_mut().longest_election;
+        *longest = (*longest).max(Duration::from_nanos(took));
     }
 
     /// The time allowed for an election until a failover has been measured; `None` afterwards. An election that
@@ -234,8 +276,11 @@ impl Measured {
     /// The shortest recovery limit that is fair to this system. Until a failover is measured, the longest election is
     /// used.
     pub(super) fn recovery_limit(&self) -> Duration {
-        let election =
-            if self.has_timed_failover() { Duration::ZERO } else { self.longest_election };
+        let election = if self.has_timed_failover() {
+            Duration::ZERO
+        } else {
+            self.elections().longest_election
+        };
         let slowest = self.start().max(self.failover()).max(election);
         Duration::from_secs((slowest * SLOW_FACTOR).as_secs())
     }
@@ -246,16 +291,19 @@ impl Measured {
 
     /// Whether a longer outage of the leader may still show a first failover.
     pub(super) fn lacks_failover(&self) -> bool {
-        self.has_one_leader && self.failovers.0.is_empty() && self.longest_vacancy < FAILOVER_MAX
+        self.has_one_leader
+            && self.elections().failovers.0.is_empty()
+            && self.elections().longest_vacancy < FAILOVER_MAX
     }
 
     /// The failover time. Until one is measured, it is assumed to equal the start time, which includes an election too.
     pub(super) fn failover(&self) -> Duration {
-        let assumed =
-            self.lacks_failover().then(|| self.start().max(self.longest_vacancy).min(FAILOVER_MAX));
+        let assumed = self
+            .lacks_failover()
+            .then(|| self.start().max(self.elections().longest_vacancy).min(FAILOVER_MAX));
         let time = self
-            .failovers
-            .or(&self.failovers_after_kills)
+            .elections()
+            .best_samples()
             .time()
             .or(assumed)
             .unwrap_or_default()
@@ -266,7 +314,7 @@ impl Measured {
     /// The time of a quick failover, which may be below a second; `None` until one was measured. Split votes and the
     /// sampling of roles make most failovers look longer.
     pub(super) fn timed_failover(&self) -> Option<Duration> {
-        let seconds = self.failovers.or(&self.failovers_after_kills).quantile(1, 4)?;
+        let seconds = self.elections().best_samples().quantile(1, 4)?;
         Some(Duration::from_millis((seconds * 1e3) as u64).max(TIMED_FAILOVER_MIN))
     }
 
@@ -295,7 +343,8 @@ impl Measured {
         };
         let parts = [
             part("start", self.starts.or(&self.simulated_starts)),
-            part("failover", self.failovers.or(&self.failovers_after_kills)),
+            part("failover", self.usual.best_samples()),
+            part("failover with short timeouts", self.short.best_samples()),
             part("operation", &self.latencies),
         ];
         let parts = Vec::from_iter(parts.into_iter().flatten());
@@ -357,6 +406,18 @@ mod tests {
         assert_eq!(of_leader.recovery_limit().as_secs(), 120);
         let of_all = slow_election(&[pause("n1", 3), pause("n2", 5)]);
         assert_eq!(of_all.recovery_limit().as_secs(), 3 * 36);
+    }
+
+    #[test]
+    fn a_failover_with_short_timeouts_limits_no_other_run() {
+        let mut measured = Measured::default();
+        measured.select(Timeouts::Short);
+        measured.elections_mut().failovers.add(0.2);
+        assert_eq!(measured.election_limit(Duration::ZERO), None);
+        measured.select(Timeouts::Usual);
+        assert_eq!(measured.election_limit(Duration::ZERO), Some(UNTIMED_ELECTION));
+        let stored: Measured = from_value(json!({ "failovers": [3.0] })).unwrap();
+        assert_eq!(stored.failover().as_secs(), 3);
     }
 
     #[test]

@@ -50,6 +50,7 @@ pub mod steering;
 pub mod strategy;
 mod summary;
 mod switches;
+mod timeouts;
 mod trial;
 
 mod untried;

@@ -18,6 +18,7 @@ use super::first_start;
 use super::places::{Occupancy, Usage};
 use super::plan::Plan;
 use super::switches::{Kind, Switches};
+use super::timeouts::Timeouts;
 use crate::executor::jobs::{Job, OVERHEAD};
 use crate::executor::seeds::SEED_LIMIT;
 use crate::outcome::{GeneratedCase, RunPurpose};
@@ -168,7 +169,8 @@ impl Search {
         let unjudged = Some(*self.plan.space.workloads.iter().find(|own| **own == workload)?);
         let mut rng = self.next_stream(corpus);
         let world = self.plan.world.unwrap_or(World::Sealed);
-        let started = Draw {
+        corpus.measured.select(Timeouts::Usual);
+        let mut started = Draw {
             plan: &self.plan,
             corpus,
             world,
@@ -177,6 +179,7 @@ impl Search {
             length_max: Duration::MAX,
         }
         .run(&mut rng);
+        Timeouts::Usual.apply(&mut started, &self.plan.space);
         corpus.count(&started);
         Some(self.start(corpus, started, rng.random_range(0..SEED_LIMIT)))
     }
@@ -199,6 +202,8 @@ impl Search {
             )
             .max(REAL_RUN_MIN),
         };
+        let timeouts = Timeouts::of_next_run(space, world, corpus.chains);
+        corpus.measured.select(timeouts);
         let mut started = Draw {
             plan: &self.plan,
             corpus,
@@ -208,6 +213,7 @@ impl Search {
             length_max,
         }
         .run(rng);
+        timeouts.apply(&mut started, space);
         first_start::add_crash(&mut started, space, rng);
         corpus.count(&started);
         self.start(corpus, started, seed)

@@ -46,6 +46,12 @@ impl Space {
         accepted.unwrap_or_else(|| applied(spec.clone(), &self.accepted))
     }
 
+    /// The values that runs may have for a setting.
+    pub(in crate::search) fn values_of_setting(&self, name: &str) -> impl Iterator<Item = &str> {
+        let choices = self.settings.iter().flatten();
+        choices.filter_map(move |choice| choice.strip_prefix(name)?.strip_prefix('='))
+    }
+
     /// The switches for the values that a run has, for each option and setting that has several possible values.
     pub(in crate::search) fn switches(&self, spec: &RunSpec) -> Switches {
         let mut names = Vec::new();

@@ -548,3 +548,17 @@ fn after_a_finding_its_exact_fault_is_rare_and_its_class_is_not() {
         kills.partition(|it| it.fault.to_string() == "kill leader");
     assert!(others.len() > 20 && of_leader.len() * 8 < others.len(), "{of_leader:?}");
 }
+
+#[test]
+fn only_simulated_runs_have_short_timeouts_or_a_crash_in_the_first_start() {
+    let counts = |world| {
+        let (mut search, mut corpus) = (search(Some(world), 1), Corpus::default());
+        let specs = Vec::from_iter((0..40).map(|_| search.step(&mut corpus).spec));
+        let is_short = |it: &&String| it.contains("timeouts=short");
+        let early = specs.iter().filter(|it| it.steps.iter().any(|it| it.reaches_first_start()));
+        (specs.iter().flat_map(|it| &it.settings).filter(is_short).count(), early.count())
+    };
+    assert_eq!(counts(World::Real), (0, 0));
+    let (short, early) = counts(World::Sealed);
+    assert!(short == 30 && (1..20).contains(&early), "{short} {early}");
+}

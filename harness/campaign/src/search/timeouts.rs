@@ -1,0 +1,57 @@
+//! Decides which runs of a search have the setting `timeouts=short`. Pure.
+//!
+//! Short timeouts give more elections for each CPU second. They are chosen before the rest of a run, because the lengths
+//! of its faults and its limits follow from the failover time.
+
+use std::collections::BTreeMap;
+
+use runner::run::{RunSpec, World};
+
+use super::space::Space;
+use super::strategy::Started;
+
+/// The name of the setting, and its value, by convention.
+const NAME: &str = "timeouts";
+const SHORT: &str = "short";
+/// One in this many simulated runs keeps the usual timeouts, beginning with the second.
+const USUAL_EVERY: u64 = 4;
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Timeouts {
+    /// The default, or the only ones that the search may use.
+    #[default]
+    Usual,
+    Short,
+}
+
+impl Timeouts {
+    /// The timeouts of the run that follows `runs` others. In a real run, a busy machine would cause elections with
+    /// short timeouts, and so errors that no fault explains.
+    pub(super) fn of_next_run(space: &Space, world: World, runs: u64) -> Timeouts {
+        let is_short =
+            usual_value(space).is_some() && world == World::Sealed && runs % USUAL_EVERY != 1;
+        if is_short { Timeouts::Short } else { Timeouts::Usual }
+    }
+
+    pub(super) fn of(space: &Space, spec: &RunSpec) -> Timeouts {
+        let mut settings = spec.settings.iter().flat_map(|all| all.split(','));
+        let is_short = settings.any(|setting| setting.split_once('=') == Some((NAME, SHORT)));
+        if is_short && usual_value(space).is_some() { Timeouts::Short } else { Timeouts::Usual }
+    }
+
+    /// Gives a run these timeouts.
+    pub(super) fn apply(self, started: &mut Started, space: &Space) {
+        let Some(usual) = usual_value(space) else { return };
+        let value = if self == Timeouts::Short { SHORT } else { usual };
+        let options = BTreeMap::from([(format!("settings.{NAME}"), value.to_owned())]);
+        let others = &started.switches - &space.switches(&started.trial.spec);
+        started.trial = space.with_options(started.trial.clone(), &options);
+        started.switches = &others | &space.switches(&started.trial.spec);
+    }
+}
+
+/// The value for the runs without short timeouts. `None` unless the search has both kinds of run.
+fn usual_value(space: &Space) -> Option<&str> {
+    let values = Vec::from_iter(space.values_of_setting(NAME));
+    if values.contains(&SHORT) { values.into_iter().find(|value| *value != SHORT) } else { None }
+}
