@@ -88,7 +88,7 @@ const INNER: [Inner; 5] = [
             &["page", "summary"],
             &["status", "untried"],
             &["state"],
-            &["corpus", "draw", "preflight", "strategy"],
+            &["corpus", "draw", "first_start", "preflight", "strategy", "timeouts"],
             &["chain", "coverage", "load", "mixed", "plan", "sites", "steering"],
             &["places", "space", "trial"],
             &["basics", "behaviour", "function_coverage", "measured", "scope", "switches"],

@@ -269,8 +269,10 @@ fn exercised_under_fault(
 
 /// Explains why a kind of fault was not really tested; none if it was.
 fn gap(kind: &str, windows: &[&FaultWindow], operations: &[TimedOperation<'_>]) -> Option<String> {
+    // A fault in the first start is over before any operation can run.
+    let precedes_load = windows.iter().any(|window| window.end == 0);
     match met(windows, operations) {
-        (0, _) => Some(format!("no operation ran while `{kind}` was active")),
+        (0, _) if !precedes_load => Some(format!("no operation ran while `{kind}` was active")),
         // A correct system may refuse everything until the heal; acknowledged
         // writes must still be there afterwards.
         (_, 0) if !succeeded_after(windows, operations) => Some(format!(

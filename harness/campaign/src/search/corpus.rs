@@ -24,12 +24,12 @@ use super::draw::{HEAVY_LOAD, MATURE};
 use super::function_coverage::FunctionCoverage;
 use super::load;
 use super::measured::Measured;
+use super::measured::Timeouts;
 use super::sites::{Sites, Source};
 use super::space::Space;
 use super::steering::{Seen, Steering};
 use super::strategy::Started;
 use super::switches::{Kind, Pairs, Switch};
-use super::timeouts::Timeouts;
 use crate::outcome::GeneratedCase;
 
 /// The prefix of the coverage states that stand for a reached assertion.

@@ -14,7 +14,6 @@ use runner::run::{RunSpec, World};
 use serde::{Deserialize, Serialize};
 use workloads::history::{Event, EventKind};
 
-use super::timeouts::Timeouts;
 use crate::executor::pool::ChildRun;
 
 /// Number of latest samples that are kept. Older ones are dropped, because the machine and the binaries may change.
@@ -63,6 +62,15 @@ impl Samples {
     fn time(&self) -> Option<Duration> {
         Some(Duration::from_millis((self.median()? * 1e3) as u64))
     }
+}
+
+/// The timeouts of a system in one run; see `timeouts.rs`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Timeouts {
+    /// The default, or the only ones that the search may use.
+    #[default]
+    Usual,
+    Short,
 }
 
 /// The times that depend on the timeouts of a system.

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use runner::run::{RunSpec, World};
 
+use super::measured::Timeouts;
 use super::space::Space;
 use super::strategy::Started;
 
@@ -15,14 +16,6 @@ const NAME: &str = "timeouts";
 const SHORT: &str = "short";
 /// One in this many simulated runs keeps the usual timeouts, beginning with the second.
 const USUAL_EVERY: u64 = 4;
-
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum Timeouts {
-    /// The default, or the only ones that the search may use.
-    #[default]
-    Usual,
-    Short,
-}
 
 impl Timeouts {
     /// The timeouts of the run that follows `runs` others. In a real run, a busy machine would cause elections with

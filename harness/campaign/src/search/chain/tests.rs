@@ -201,7 +201,7 @@ fn a_window_repeats_what_led_to_its_site() {
 #[test]
 fn a_site_that_came_before_any_fault_is_awaited_from_the_start() {
     let episode = episode("rename next-log", Window::Crash);
-    assert!(episode.starts_with("0s for 100ms") && episode.contains("next-log"), "{episode}");
+    assert!(episode.starts_with("1ms for 100ms") && episode.contains("next-log"), "{episode}");
 }
 
 #[test]
