@@ -38,9 +38,11 @@ impl<'a> Story<'a> {
         let guarantee = self.guarantee();
         let (failure, steps) = (self.failure, self.steps(&run.events));
         let nodes = words::format_count(run.info.nodes, "node");
-        let mut list = vec![format!(
-            "Start {nodes} without data, and wait until the cluster serves. That is time 0."
-        )];
+        let start = match self.faults.iter().any(|fault| fault.was_in_first_start()) {
+            true => ". Everything during this first start counts as time 0.",
+            false => ", and wait until the cluster serves. That is time 0.",
+        };
+        let mut list = vec![format!("Start {nodes} without data{start}")];
         let wrong = failure
             .wrong_operations()
             .into_iter()
