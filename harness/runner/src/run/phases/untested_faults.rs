@@ -23,6 +23,9 @@ const AFTER_RESTART: u64 = 1_000_000_000;
 
 /// Nanoseconds by which a fault must at least slow the answers of a node, beside doubling their latency.
 const SLOWDOWN_MIN: u64 = 5_000_000;
+/// Fewer slow answers may be jitter, unless one of them took [`STALL_MIN`] nanoseconds.
+const SLOW_ANSWERS_MIN: usize = 4;
+const STALL_MIN: u64 = 200_000_000;
 const NO_EFFECT: &str = "clients saw no errors or slower answers; if the fault works, give its [[fault]] a \
                          command that succeeds only while it acts: `probe = [...]`";
 
@@ -114,8 +117,11 @@ fn was_seen_by_clients(
         let error = |it: &TimedOperation<'_>| it.completion?.error.as_deref().map(without_numbers);
         let usual_errors = BTreeSet::from_iter(before.iter().copied().filter(has_error).map(error));
         let limit = usual.saturating_mul(2).max(usual + SLOWDOWN_MIN);
+        let slow = Vec::from_iter(during.iter().map(latency).filter(|it| *it > limit));
+        let is_beyond_jitter =
+            slow.len() >= SLOW_ANSWERS_MIN || slow.iter().any(|it| *it >= STALL_MIN);
         during.iter().filter(|it| has_error(it)).any(|it| !usual_errors.contains(&error(it)))
-            || during.iter().filter(|it| latency(it) > limit).count() * 2 > during.len()
+            || is_beyond_jitter && slow.len() * 2 > during.len()
     })
 }
 
@@ -143,7 +149,8 @@ mod tests {
         assert!(!counts(3, EventKind::Ok, false));
         assert!(counts(3, EventKind::Ok, true));
         assert!(counts(3, EventKind::Fail, false));
-        assert!(counts(50, EventKind::Ok, false));
+        assert!(!counts(50, EventKind::Ok, false));
+        assert!(counts(250, EventKind::Ok, false));
     }
 
     #[test]
