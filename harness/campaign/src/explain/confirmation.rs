@@ -16,6 +16,8 @@ const MISS_PROBABILITY_MAX: f64 = 0.01;
 pub const ASSUMED_ONE_IN: u32 = 20;
 /// `confirm` gives up its search after this many inconclusive runs in a row.
 const SEARCH_INCONCLUSIVE_MAX: u32 = 12;
+/// An estimate counts at most this many runs.
+const ESTIMATED_RUNS_MAX: usize = 2_000;
 
 /// Where a run of `confirm` comes from: the finding's own scenario, or a search for the defect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,7 +27,7 @@ pub enum RunOrigin {
 }
 
 /// Counts the runs of one [`RunOrigin`].
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct OriginCounts {
     started: u32,
     pub passed: u32,
@@ -33,7 +35,7 @@ pub struct OriginCounts {
 }
 
 /// The state of one `confirm` command: what its runs have shown so far.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct Confirmation {
     /// How often the scenario failed on the binaries that had the defect, if that was measured.
     pub rate: Option<Rate>,
@@ -101,6 +103,16 @@ impl Confirmation {
                 self.reason.get_or_insert_with(|| reason.clone());
             }
         }
+    }
+
+    /// How many more runs a fix needs if all of them pass.
+    pub fn runs_left(&self) -> u32 {
+        if let Some(asked) = self.asked {
+            return asked.saturating_sub(self.passed_count());
+        }
+        let mut future = self.clone();
+        let pass = || future.start().map(|source| future.add(source, &OracleAnswer::Passed));
+        std::iter::from_fn(pass).take(ESTIMATED_RUNS_MAX).count() as u32
     }
 
     pub fn passed_count(&self) -> u32 {

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `replay` | does the run end the same way again? |
 //! | `shrink` | what is the smallest scenario that still fails? |
+//! | `seek` | does a short simulated run have the failure of a real one? |
 //! | `isolate` | which classes of fault and which settings does the failure need? |
 //! | `why` | from which moment on was the violation certain? |
 //! | `trace` | what did the nodes do around the faults and the violation? |
@@ -24,6 +25,7 @@ pub mod oracle;
 pub mod replay;
 pub mod rerun;
 pub mod seeds;
+pub(crate) mod seek;
 pub mod shrink;
 pub mod trace;
 pub mod why;

@@ -43,7 +43,7 @@ const COMMAND_RETRIES_MAX: u32 = 24;
 pub(crate) struct Driver<'a> {
     pub(super) runs: &'a ChildRuns,
     pub(super) recorder: Recorder,
-    follow_ups: FollowUps,
+    pub(super) follow_ups: FollowUps,
     pages: FindingPages,
     /// Prints a text about new findings.
     announce: fn(&str),

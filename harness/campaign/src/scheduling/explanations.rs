@@ -19,6 +19,7 @@ use crate::executor::pool::cores;
 use crate::explain::kept_test::KeptTest;
 use crate::explain::oracle::Oracle;
 use crate::explain::seeds::{SeedSweep, is_measured};
+use crate::explain::seek::Seek;
 use crate::explain::shrink::{self, ShrinkSpec, ShrinkTarget};
 use crate::explain::why::{self, WhySpec};
 use crate::explain::{Verbosity, crash_stack, trace};
@@ -52,7 +53,7 @@ const SHRINKING: ExplanationPass = ExplanationPass {
     work: |driver, finding, time| driver.shrink(finding, time),
 };
 
-const PASSES: [ExplanationPass; 6] = [
+const PASSES: [ExplanationPass; 7] = [
     ExplanationPass {
         activity: "getting the stack of",
         share: 0.5,
@@ -70,6 +71,18 @@ const PASSES: [ExplanationPass; 6] = [
             let stack = crash_stack::find(driver.runs, &run, finding.signature(), deadline)?;
             Ok(Explanation { stack, ..finding.explanation.clone() })
         },
+    },
+    ExplanationPass {
+        activity: "looking in short simulated runs for",
+        share: 0.4,
+        simulated_min: Duration::MAX,
+        real_min: Duration::from_secs(5),
+        suits_limits: false,
+        is_due: |driver, finding| {
+            let system = finding.profile.system.as_str();
+            driver.follow_ups.spaces.get(system).is_some_and(|it| it.may_simulate)
+        },
+        work: |driver, finding, time| driver.seek(finding, time),
     },
     SHRINKING,
     // Findings that were quick to shrink have left time for the others.
@@ -162,6 +175,44 @@ impl Driver<'_> {
         u16::try_from(self.jobs.min(cores())).unwrap_or(u16::MAX)
     }
 
+    fn oracle(&self, finding: &Finding) -> Oracle {
+        Oracle {
+            wanted: vec![finding.signature().in_any_workload()],
+            consequences: Vec::new(),
+            accepted: self.recorder.campaign.accepted.clone(),
+            faults: FaultEffects::Required,
+        }
+    }
+
+    /// The explanation of `finding` with the run in `folder` as its smallest, if that run can be read.
+    fn with_smaller_run(
+        &self,
+        finding: &Finding,
+        folder: Option<PathBuf>,
+        stage: ShrinkStage,
+    ) -> Explanation {
+        let explanation = finding.explanation.clone();
+        match folder.and_then(|it| read_smaller_run(&self.recorder.root, &it, finding.signature()))
+        {
+            // The measured rate was that of the larger run.
+            Some(run) => {
+                Explanation { smaller_run: Some(Arc::new(run)), stage, rate: None, ..explanation }
+            }
+            None => explanation,
+        }
+    }
+
+    fn seek(&self, finding: &Finding, time: Duration) -> anyhow::Result<Explanation> {
+        let seek = Seek {
+            run: &self.smallest_run(finding),
+            oracle: &self.oracle(finding),
+            needs: &finding.required_faults_and_settings().cloned().unwrap_or_default(),
+            jobs: self.busy_jobs().into(),
+            deadline: Instant::now() + time,
+        };
+        Ok(self.with_smaller_run(finding, seek.first_hit(self.runs)?, ShrinkStage::Reduced))
+    }
+
     fn shrink(&self, finding: &Finding, budget: Duration) -> anyhow::Result<Explanation> {
         let start = self.smallest_run(finding);
         let mut spec = ShrinkSpec { budget, tries: 2, ..ShrinkSpec::new(&start) };
@@ -176,21 +227,7 @@ impl Driver<'_> {
             true => (shrunk.run.or(Some(start)), ShrinkStage::Shrunk),
             false => (shrunk.run, ShrinkStage::PartlyShrunk),
         };
-        let explanation = finding.explanation.clone();
-        Ok(
-            match folder
-                .and_then(|it| read_smaller_run(&self.recorder.root, &it, finding.signature()))
-            {
-                // The measured rate was that of the larger run.
-                Some(run) => Explanation {
-                    smaller_run: Some(Arc::new(run)),
-                    stage,
-                    rate: None,
-                    ..explanation
-                },
-                None => explanation,
-            },
-        )
+        Ok(self.with_smaller_run(finding, folder, stage))
     }
 
     /// Runs the finding's smallest scenario with further seeds, and counts how often it fails.
@@ -199,12 +236,7 @@ impl Driver<'_> {
         let mut rate = finding.explanation.rate.unwrap_or_default();
         let mut spec = KeptTest::of_run(&Run::read(&run)?, &[])?.spec(None)?;
         spec.seed = spec.seed.map(|seed| seed.wrapping_add(1 + u64::from(rate.runs)));
-        let oracle = &Oracle {
-            wanted: vec![finding.signature().in_any_workload()],
-            consequences: Vec::new(),
-            accepted: self.recorder.campaign.accepted.clone(),
-            faults: FaultEffects::Required,
-        };
+        let oracle = &self.oracle(finding);
         let folder = &run.join("seeds");
         let sweep = SeedSweep {
             spec,

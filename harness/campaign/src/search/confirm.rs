@@ -28,7 +28,7 @@ use crate::evaluation::controls::{has_passed, title};
 use crate::executor::child_runs::ChildRuns;
 use crate::executor::controls::{self, Control, faults_of};
 use crate::executor::folder::RUNS;
-use crate::executor::jobs::{EndedJob, Job, JobLimits, execute};
+use crate::executor::jobs::{EndedJob, Job, JobLimits, execute, expected_duration};
 use crate::executor::pool::through_scenario;
 use crate::explain::confirmation::{Confirmation, RunOrigin};
 use crate::explain::oracle::{Oracle, OracleAnswer};
@@ -120,14 +120,42 @@ pub fn confirm(runs: &ChildRuns, question: &Question<'_>) -> anyhow::Result<Conf
         confirmer.borrow_mut().add(&ended);
         Ok(())
     };
+    let announce = |each: Duration| {
+        let left = confirmer.borrow().result.account.runs_left();
+        let budget = question.deadline.saturating_duration_since(Instant::now());
+        if left > 1 {
+            output::note(&estimate(left, each.div_f64(*jobs as f64), budget));
+        }
+    };
+    if !spec.is_simulated() {
+        announce(expected_duration(spec));
+    }
     // The recorded run comes alone, because it is the most likely to fail.
+    let began = Instant::now();
     execute(runs, folder, next(), limits, Vec::new, done)?;
+    if spec.is_simulated() {
+        announce(began.elapsed());
+    }
     execute(runs, folder, Vec::new(), limits, next, done)?;
     let mut result = confirmer.into_inner().result;
     if result.account.tally().exit() == Exit::Valid {
         run_controls(runs, question, &mut result)?;
     }
     Ok(result)
+}
+
+/// Tells the user how long `left` runs will take if one ends every `interval`, and whether `budget` is too short.
+fn estimate(left: u32, interval: Duration, budget: Duration) -> String {
+    let time = interval.saturating_mul(left);
+    let minutes = time.as_secs().div_ceil(60).max(1);
+    let mut text = format!("a fix needs {left} more valid runs, which take about {minutes} min");
+    if time > budget {
+        text += &format!(
+            "\nwarning: the budget is too short for that; pass --budget {}m, or more --jobs",
+            minutes + minutes / 2 + 1
+        );
+    }
+    text
 }
 
 /// Shows that the runs which passed could have failed. A "fix" may have moved the data out of reach of the faults.
@@ -281,5 +309,23 @@ impl Confirmer<'_> {
             Some(folder) => self.result.failed_runs.push(FailedRun { answer, folder }),
             None => run.remove(),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use runner::scenario::Rate;
+
+    use super::*;
+
+    #[test]
+    fn the_estimate_counts_the_runs_that_a_fix_needs() {
+        assert_eq!(Confirmation::default().runs_left(), 90);
+        let rate = Some(Rate { failed: 5, runs: 5 });
+        assert!(Confirmation { rate, ..Confirmation::default() }.runs_left() < 10);
+        assert_eq!(Confirmation { is_seen: true, ..Confirmation::default() }.runs_left(), 0);
+        let hour = Duration::from_hours(1);
+        assert!(estimate(90, Duration::from_secs(2), hour).ends_with("take about 3 min"));
+        assert!(estimate(90, Duration::from_secs(80), hour).contains("--budget 181m"));
     }
 }

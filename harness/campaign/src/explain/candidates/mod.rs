@@ -1,12 +1,13 @@
 //! Generates the smaller runs that may still show the failure of a failed run. Pure.
 //!
-//! `shrink` and `isolate` use the same candidates, with different budgets:
+//! `shrink`, `isolate` and `seek` use the same candidates, with different budgets:
 //!
 //! ```text
 //! complements          which steps to drop: each half, each quarter, ..., each single step
 //! FailingPlan::packed  moves the remaining steps together, and ends the run soon after them
-//!   ├─> FailingPlan::shortlist  `isolate`: a few cheap runs, each with many reductions at once
-//!   └─> minimise                `shrink`: one reduction at a time, until none keeps the failure
+//!   ├─> promising_candidates  `isolate`: a few cheap runs, each with many reductions at once
+//!   ├─> short_simulations     `seek`: no step or two steps, with many seeds
+//!   └─> minimise              `shrink`: one reduction at a time, until none keeps the failure
 //! ```
 
 use std::collections::{BTreeSet, VecDeque};
@@ -55,6 +56,8 @@ const FEW_STEPS: usize = 4;
 const SHORTLIST_MAX: usize = 24;
 /// Maximum number of shortlisted candidates of a real run that are also tried in a simulation.
 const SIMULATED_MAX: usize = 5;
+/// Number of runs without faults with which [`FailingPlan::short_simulations`] begins.
+const FAULT_FREE_RUNS: usize = 6;
 /// Operations per second for a real run that is converted to a simulated run, where operations cost more.
 const SIMULATED_RATE: f64 = 40.0;
 /// Minimum operations per second of a shrunk scenario. A lower rate observes too little.
@@ -196,14 +199,49 @@ impl FailingPlan<'_> {
         }
         let mut simulated = Vec::new();
         if may_simulate && !self.spec.is_simulated() {
-            // A rate of 0 means no limit.
-            let rate = if self.spec.rate > 0.0 { self.spec.rate } else { f64::MAX };
             let whole = self.short_run(&self.all(), hints, 1);
             let light = all.iter().take(SIMULATED_MAX).chain([&whole]);
-            simulated.extend(light.map(|spec| spec.clone().rate(rate.min(SIMULATED_RATE))));
+            simulated.extend(light.map(|spec| spec.clone().rate(self.simulated_rate())));
             simulated.extend((self.spec.rate > SIMULATED_RATE).then_some(whole));
         }
         simulated.into_iter().map(|spec| spec.world(World::Sealed)).chain(all).collect()
+    }
+
+    fn simulated_rate(&self) -> f64 {
+        // A rate of 0 means no limit.
+        if self.spec.rate > 0.0 { self.spec.rate.min(SIMULATED_RATE) } else { SIMULATED_RATE }
+    }
+
+    /// Simulated runs without an end, each with a seed of its own: first without faults, and then in rounds with each of
+    /// the [`pairs`](Self::pairs). Every second round has more time around its steps, and the load of the failed run.
+    pub(super) fn short_simulations(&self, hints: &FailureHints) -> impl Iterator<Item = RunSpec> {
+        let fault_free = (0..FAULT_FREE_RUNS).map(|round| (round, Subset::new()));
+        let subsets = [self.pairs(), vec![Subset::new()]].concat();
+        let rounds =
+            (0..).flat_map(move |round| subsets.clone().into_iter().map(move |it| (round, it)));
+        (1..).zip(fault_free.chain(rounds)).map(move |(number, (round, subset))| {
+            let attempt = round % SHORTLIST_PADDINGS.len();
+            let mut spec = self.short_run(&subset, hints, attempt).world(World::Sealed);
+            if attempt == 0 || spec.rate == 0.0 {
+                spec.rate = self.simulated_rate();
+            }
+            if subset.is_empty() {
+                spec.time_limit = TIME_LIMIT_MIN;
+            }
+            spec.steps.iter_mut().for_each(|step| step.seed = None);
+            spec.seed(self.spec.seed.unwrap_or_default().wrapping_add(number))
+        })
+    }
+
+    /// For each order of two kinds of fault, the two steps that are nearest to the failure; those pairs first.
+    fn pairs(&self) -> Vec<Subset> {
+        let count = self.suspects.len();
+        let kind = |position: usize| self.suspects[position].step.kind();
+        let mut seen = BTreeSet::new();
+        let all = (0..count).rev().flat_map(|last| (0..last).rev().map(move |first| (first, last)));
+        let distinct = all.filter(|(first, last)| seen.insert((kind(*first), kind(*last))));
+        let single = (count == 1).then(|| self.all());
+        distinct.map(|(first, last)| Subset::from([first, last])).chain(single).collect()
     }
 
     /// The shortlisted run for `subset`, with only the violated workload. The second attempt has

@@ -153,3 +153,18 @@ fn a_real_run_is_first_tried_in_a_simulation() {
     assert!(proposals.iter().any(|spec| !spec.is_simulated()));
     assert!(!shortlist(&long_run(), false).iter().any(RunSpec::is_simulated));
 }
+
+#[test]
+fn short_simulations_have_no_fault_first_and_then_each_pair_of_kinds() {
+    let spec = scenario();
+    let (plan, hints) = (FailingPlan::of(&spec), FailureHints::default());
+    let runs = Vec::from_iter(plan.short_simulations(&hints).take(60));
+    let kinds = |spec: &RunSpec| Vec::from_iter(spec.steps.iter().map(Step::kind));
+    assert!(runs[..FAULT_FREE_RUNS].iter().all(|it| it.steps.is_empty()));
+    assert_eq!(kinds(&runs[FAULT_FREE_RUNS]), ["clock-jump", "pause"]);
+    for pair in [["kill", "kill"], ["pause", "partition"], ["partition", "pause"]] {
+        assert!(runs.iter().filter(|it| kinds(it) == pair).count() >= 2, "{pair:?}");
+    }
+    assert!(runs.iter().all(|it| it.is_simulated() && it.time_limit <= seconds(25)));
+    assert_eq!(BTreeSet::from_iter(runs.iter().map(|it| it.seed)).len(), runs.len());
+}

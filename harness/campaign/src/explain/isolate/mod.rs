@@ -28,8 +28,8 @@ use runner::run::detection::evidence;
 use runner::run::prepare::fit::refusal_reason;
 
 pub use self::variations::ExperimentSpace;
-pub(crate) use self::variations::in_real_world;
 use self::variations::{RunVariant, Variations};
+pub(crate) use self::variations::{in_real_world, short_simulations};
 use crate::acceptance::Accepted;
 use crate::explain::oracle::{Oracle, OracleAnswer};
 
@@ -401,7 +401,7 @@ impl Isolation {
 
 /// Whether the system started and did not spin in `run`, and the harness worked. If a simulated run
 /// fails this test, the system probably cannot be simulated.
-fn has_system_worked(run: &Evidence) -> bool {
+pub(super) fn has_system_worked(run: &Evidence) -> bool {
     let is_fatal =
         |check: &str| [runner::failure::HARNESS, runner::failure::USAGE, START].contains(&check);
     run.failures.iter().all(Signature::allows_experiments)

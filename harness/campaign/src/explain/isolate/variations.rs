@@ -154,6 +154,17 @@ pub(crate) fn in_real_world(run: &Path, attempt: u32) -> anyhow::Result<RunSpec>
     Ok(spec.world(World::Real).seed(seed).steps(steps))
 }
 
+/// `count` short simulated runs that may show `failure` of the real `run`, in the order in which to try them.
+pub(crate) fn short_simulations(
+    run: &Run,
+    failure: &Failure,
+    count: usize,
+) -> anyhow::Result<Vec<RunSpec>> {
+    let variations = Variations::new(run, &ExperimentSpace::default())?;
+    let (plan, hints) = variations.failing_plan(run, failure)?;
+    Ok(plan.short_simulations(&hints).take(count).collect())
+}
+
 impl Variations {
     pub(super) fn new(run: &Run, baseline: &ExperimentSpace) -> anyhow::Result<Variations> {
         let RecordedPlan { spec, begun } = recorded(run)?;
@@ -174,6 +185,18 @@ impl Variations {
         if self.spec.steps.iter().any(|step| step.fault.storm().is_some()) {
             return Ok(VecDeque::new());
         }
+        let (plan, hints) = self.failing_plan(run, failure)?;
+        // Virtual time says nothing about a limit that real time has missed.
+        let may_simulate = self.baseline.may_simulate && !is_limit(&failure.signature.check);
+        Ok(plan.promising_candidates(&hints, may_simulate))
+    }
+
+    /// The steps of `run` that may have caused `failure`, and what is known about that failure.
+    fn failing_plan(
+        &self,
+        run: &Run,
+        failure: &Failure,
+    ) -> anyhow::Result<(FailingPlan<'_>, FailureHints)> {
         let in_steps = |time: u64| scenario::time_in_steps(&run.faults, Duration::from_nanos(time));
         let story = Story::new(run, failure);
         let suspect = |(step, fault): (&Step, &FaultRecord)| SuspectStep {
@@ -191,9 +214,7 @@ impl Variations {
             began: failure.span.exact().map(|span| in_steps(span.start)),
             ..FailureHints::default()
         };
-        // Virtual time says nothing about a limit that real time has missed.
-        let may_simulate = self.baseline.may_simulate && !is_limit(&failure.signature.check);
-        Ok(FailingPlan { spec: &self.spec, suspects }.promising_candidates(&hints, may_simulate))
+        Ok((FailingPlan { spec: &self.spec, suspects }, hints))
     }
 
     /// Rewrites `step` to target the nodes that it hit according to `record`, such as `kill n2` for
