@@ -8,6 +8,7 @@ use platform::disk::DiskModel;
 use rand::RngExt;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand_chacha::ChaCha8Rng;
+use report::metrics::Limit;
 use runner::run::spec::{Ending, FinalReads, SpareClients};
 use runner::run::{RunSpec, World, combined};
 use runner::scenario::Step;
@@ -23,6 +24,7 @@ use super::measured::SLOW_FACTOR;
 use super::mixed::{self, Mixed, RATE_MIN};
 use super::plan::{Plan, Technique};
 use super::sites::{Sites, Window};
+use super::space::Space;
 use super::strategy::Started;
 use super::switches::{Chooser, Kind, Offer, Switch, Switches};
 use crate::outcome::GeneratedCase;
@@ -97,6 +99,12 @@ pub(super) struct Draw<'a> {
     pub(super) unjudged: Option<&'a str>,
     /// The longest run that fits into the budget.
     pub(super) length_max: Duration,
+}
+
+/// The failover limit that the next run after the basics is to test, if any.
+pub(super) fn due_failover_limit<'a>(space: &'a Space, corpus: &Corpus) -> Option<&'a Limit> {
+    let limit = space.failover_limits.iter().cycle().nth((corpus.chains / MINORITY_EVERY) as usize);
+    limit.filter(|_| corpus.chains.is_multiple_of(MINORITY_EVERY))
 }
 
 impl<'a> Draw<'a> {
@@ -355,11 +363,8 @@ impl<'a> Draw<'a> {
         if let Some(basic) = corpus.next_basic(space, self.world) {
             return Purpose::Basic(basic);
         }
-        let mut limits = space.failover_limits.iter().cycle();
-        let limit = limits.nth((corpus.chains / MINORITY_EVERY) as usize).filter(|limit| {
-            corpus.chains.is_multiple_of(MINORITY_EVERY)
-                && chain::minority::length(limit) < self.length_max
-        });
+        let limit = due_failover_limit(space, corpus)
+            .filter(|limit| chain::minority::length(limit) < self.length_max);
         if let Some(limit) = limit {
             return Purpose::Minority(limit);
         }

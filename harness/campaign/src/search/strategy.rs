@@ -202,7 +202,7 @@ impl Search {
             )
             .max(REAL_RUN_MIN),
         };
-        let timeouts = Timeouts::of_next_run(space, world, corpus.chains);
+        let timeouts = Timeouts::of_next_run(space, world, corpus);
         corpus.measured.select(timeouts);
         let mut started = Draw {
             plan: &self.plan,

@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 
 use runner::run::{RunSpec, World};
 
+use super::corpus::Corpus;
+use super::draw::due_failover_limit;
 use super::measured::Timeouts;
 use super::space::Space;
 use super::strategy::Started;
@@ -18,11 +20,15 @@ const SHORT: &str = "short";
 const USUAL_EVERY: u64 = 4;
 
 impl Timeouts {
-    /// The timeouts of the run that follows `runs` others. In a real run, a busy machine would cause elections with
-    /// short timeouts, and so errors that no fault explains.
-    pub(super) fn of_next_run(space: &Space, world: World, runs: u64) -> Timeouts {
-        let is_short =
-            usual_value(space).is_some() && world == World::Sealed && runs % USUAL_EVERY != 1;
+    /// In a real run, a busy machine would cause elections with short timeouts, and so errors that no fault explains.
+    /// A failover limit is meant for the usual timeouts.
+    pub(super) fn of_next_run(space: &Space, world: World, corpus: &Corpus) -> Timeouts {
+        let tests_limit = corpus.next_basic(space, world).is_none()
+            && due_failover_limit(space, corpus).is_some();
+        let is_short = usual_value(space).is_some()
+            && world == World::Sealed
+            && !tests_limit
+            && corpus.trials % USUAL_EVERY != 2;
         if is_short { Timeouts::Short } else { Timeouts::Usual }
     }
 
