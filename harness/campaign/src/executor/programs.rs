@@ -169,12 +169,15 @@ mod tests {
             workloads = ["register"]
             node.start = ["sh", "-m", "srv.main"]
             node.env.LIBRARY = "{{ here }}/../library"
+            node.restart = ["sh", "restart.sh"]
             client.run = ["sh", "{{ here }}/../clients/client.js"]"#;
         let files = [
             ("test/adapter.toml", adapter),
             ("test/srv/main.py", "import log"),
             ("test/srv/log.py", "open('tuning.json')"),
             ("test/srv/tuning.json", "{}"),
+            ("test/restart.sh", "# See ci.log\ncd $(dirname $0)/../src; exec python3 -m repair"),
+            ("src/repair.py", "pass"),
             ("linked/wal.py", "pass"),
             ("library/data.bin", "1"),
             ("clients/client.js", "1"),
@@ -193,6 +196,9 @@ mod tests {
             edit(&folder.path().join(name));
             assert_ne!(read(&project).digest(), before, "{name}");
         }
+        let before = read(&project).digest();
+        fs::write(project.join("ci.log"), "only a comment names it").unwrap();
+        assert_eq!(read(&project).digest(), before);
     }
 
     #[test]

@@ -99,10 +99,14 @@ impl Adapter {
             let Some(script) = open.pop_front() else { return };
             let Some((text, folder)) = script_text(&script).zip(script.parent()) else { continue };
             // `$(dirname $0)/server.py` has the word `/server.py`.
-            let names = BTreeSet::from_iter(words(&text));
-            // A script may enter a folder that it names.
-            let entered = names.iter().flat_map(|name| folder.join(name).canonicalize());
-            let entered = entered.filter(|it| it.starts_with(folder) && it.is_dir());
+            let names = names_in_script(&text);
+            // A script may enter a folder that it names, such as `$(dirname $0)/../src`.
+            let entered = names
+                .iter()
+                .flat_map(|name| folder.join(name.trim_start_matches('/')).canonicalize());
+            let around = folder.parent().filter(|it| it.parent().is_some()).unwrap_or(folder);
+            let entered = entered
+                .filter(|it| it.starts_with(around) && !folder.starts_with(it) && it.is_dir());
             let bases = BTreeSet::from_iter(
                 entered.take(FOLDERS_MAX).chain([folder.to_owned(), self.here.clone()]),
             );
@@ -167,6 +171,22 @@ fn script_text(path: &Path) -> Option<String> {
     (is_small && !is_of_machine).then(|| std::fs::read_to_string(path).ok())?
 }
 
+/// The words of a script outside of lines of comment, and the files of the modules that it runs with `-m`.
+fn names_in_script(text: &str) -> BTreeSet<String> {
+    let is_comment = |line: &str| line.starts_with("# ") || line.starts_with("// ");
+    let code = || text.lines().map(str::trim_start).filter(|line| !is_comment(line));
+    let modules =
+        code().filter_map(|line| line.split_whitespace().skip_while(|word| *word != "-m").nth(1));
+    code().flat_map(words).chain(modules.flat_map(files_of_module)).collect()
+}
+
+/// The files that `python -m srv.main` or `java srv.Main` may mean.
+fn files_of_module(name: &str) -> Vec<String> {
+    let module = name.replace('.', "/");
+    let files = SOURCE_EXTENSIONS.map(|it| format!("{module}.{it}"));
+    files.into_iter().chain([format!("{module}/__main__.py")]).collect()
+}
+
 struct Finder<'a> {
     adapter: &'a Adapter,
     scope: Scope<'a>,
@@ -213,14 +233,10 @@ impl Finder<'_> {
                 false => Path::new(&name).canonicalize().ok().filter(|_| in_working_folder),
             }
         };
-        // `python -m srv.main` and `java srv.Main` name a file without its path and its extension.
         let with_modules = |name: String| {
-            let module = Some(name.replace('.', "/")).filter(|_| !self.adapter.is_built_in());
-            let files = module.into_iter().flat_map(|module| {
-                let files = SOURCE_EXTENSIONS.map(|it| format!("{module}.{it}"));
-                files.into_iter().chain([format!("{module}/__main__.py")])
-            });
-            files.chain([name])
+            let files =
+                if self.adapter.is_built_in() { Vec::new() } else { files_of_module(&name) };
+            files.into_iter().chain([name])
         };
         names.filter(|name| !name.is_empty()).flat_map(with_modules).filter_map(existing).collect()
     }
