@@ -94,6 +94,11 @@ fn nodes(adapter: &Adapter) -> Result<(), Mistake> {
 
 fn client(adapter: &Adapter) -> Result<(), Mistake> {
     let client = &adapter.client;
+    require(
+        !client.expected.iter().any(|pattern| pattern.0.is_match("") && pattern.0.is_match("x")),
+        "client.expected",
+        "a pattern matches every error; look for a stray `|` or `*`, or write --waive serving",
+    )?;
     if adapter.has_own_load() {
         return Ok(());
     }

@@ -210,6 +210,16 @@ fn a_changed_setting_must_be_used() {
 }
 
 #[test]
+fn a_pattern_that_would_declare_every_error_is_refused() {
+    let file = |pattern: &str| {
+        let start = "format = 2\nworkloads = ['register']\nnode.start = ['true']";
+        format!("{start}\nclient = {{ run = ['true'], expected = ['{pattern}'] }}")
+    };
+    refused(&file("rate limit|"), &["client.expected", "every error"]);
+    assert!(Trial::read(&file("^$")).is_ok());
+}
+
+#[test]
 fn a_condition_that_can_never_change_is_refused() {
     let file = |word: &str| {
         let settings = "[settings.size]\nvalues = [0, 64]\n[settings.safe-mode]\n\

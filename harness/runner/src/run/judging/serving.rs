@@ -227,7 +227,8 @@ fn stale_connections(calm: &[Calm<'_>]) -> BTreeSet<u64> {
 }
 
 /// The first error of each long outage of one node and kind of request. The node must have served that kind in its
-/// present role. After a fault it may still be recovering, so it must also have served a read since, or a change.
+/// present role. After a fault or an election it may still be recovering, so it must also have served a read since, or
+/// a change.
 fn outages<'a>(
     input: &Input<'_>,
     calm: &[Calm<'a>],
@@ -236,10 +237,10 @@ fn outages<'a>(
     let (mut offered, mut recovered) = (BTreeSet::new(), BTreeSet::new());
     let mut open = BTreeMap::<_, Vec<&TimedOperation<'_>>>::new();
     let mut all = Vec::new();
-    for &Calm { operation, period, leads } in calm {
+    for &Calm { operation, period, upheavals, leads } in calm {
         let (node, f) = (operation.node(), &operation.invocation.f);
         let is_read = (input.is_read)(operation.invocation);
-        let (offer, recovery) = ((node, leads, f, is_read), (period, node, is_read));
+        let (offer, recovery) = ((node, leads, f, is_read), (upheavals, node, is_read));
         if error_of(operation).is_none_or(refusal::is_correct) {
             offered.insert(offer);
             recovered.insert(recovery);
@@ -281,8 +282,8 @@ fn is_prompt(operation: &TimedOperation<'_>) -> bool {
     operation.end().is_some_and(|end| end - operation.invocation.time < SLOW)
 }
 
-/// For each key that a node still refuses at the end, the first of those reads. Timeouts do not count, because a large
-/// value may take too long on a busy machine.
+/// For each key that a node still refuses at the end, the first of those reads. In a real run timeouts do not count,
+/// because a large value may take too long on a busy machine.
 fn refused_keys<'a>(
     input: &Input<'_>,
     operations: &'a [TimedOperation<'a>],
@@ -303,7 +304,9 @@ fn refused_keys<'a>(
         if read.outcome() == EventKind::Ok {
             last_served.insert((read.node(), f), read.invocation.time);
             refusals.remove(&(read.node(), f, key));
-        } else if is_prompt(read) && is_unexplained(read) {
+        } else if is_unexplained(read)
+            && (is_prompt(read) || input.is_simulated && !continues_session(f))
+        {
             refusals.entry((read.node(), f, key)).or_default().push(read);
         }
     }

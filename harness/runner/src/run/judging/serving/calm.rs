@@ -24,6 +24,9 @@ pub(super) struct Calm<'a> {
     pub(super) operation: &'a TimedOperation<'a>,
     /// The number of the period.
     pub(super) period: usize,
+    /// The number of faults, exits and elections before it. A node may need time to recover from each, but not from an
+    /// overload.
+    pub(super) upheavals: usize,
     /// Whether its node had last claimed to lead.
     pub(super) leads: bool,
 }
@@ -39,6 +42,8 @@ pub(super) fn operations<'a>(
         it.start..it.end.saturating_add(it.end.saturating_sub(it.start).max(AFTERMATH_MIN))
     }));
     disturbances.extend(roles.changes.iter().cloned().map(widened(ELECTION_MARGIN)));
+    let mut upheavals = Vec::from_iter(disturbances.iter().map(|it| it.start));
+    upheavals.sort_unstable();
     disturbances.extend(overloads(operations).map(widened(OVERLOAD_MARGIN)));
     disturbances.sort_by_key(|it| it.start);
     disturbances.dedup_by(|later, earlier| {
@@ -53,7 +58,8 @@ pub(super) fn operations<'a>(
         let period = disturbances.partition_point(|it| it.end < start);
         let leads = operation.node().is_some_and(|node| roles.leads(node, start));
         let is_calm = disturbances.get(period).is_none_or(|it| end < it.start);
-        is_calm.then_some(Calm { operation, period, leads })
+        let upheavals = upheavals.partition_point(|it| *it <= start);
+        is_calm.then_some(Calm { operation, period, upheavals, leads })
     };
     operations.iter().filter_map(calm).collect()
 }

@@ -177,3 +177,12 @@ fn only_answers_that_are_slower_than_usual_show_an_overload() {
     assert!(fails(20, with_writes_of(600)));
     assert!(!fails(20, with_writes_of(5)));
 }
+
+#[test]
+fn one_slow_answer_does_not_excuse_the_outage_after_it() {
+    assert!(fails(20, |number| match number {
+        11 => ("write", 600, EventKind::Ok),
+        10.. if number % 2 == 0 => ("read", 1, EventKind::Fail),
+        _ => (if number % 2 == 0 { "read" } else { "write" }, 1, EventKind::Ok),
+    }));
+}
