@@ -287,7 +287,7 @@ fn long_runs_follow_the_basics_and_never_precede_them() {
 
 /// A simulated search of a system with a failover of 300 ms, whose basics are made.
 fn past_the_basics() -> (Search, Corpus) {
-    let text = mine("").replacen("'true'", "'true', '{{ peers | length }}'", 1);
+    let text = mine("concurrent = true").replacen("'true'", "'true', '{{ peers | length }}'", 1);
     let space = adapted(&text, "").unwrap();
     let measured = serde_json::json!({ "measured": { "failovers": [0.3] } });
     let mut corpus: Corpus = serde_json::from_value(measured).unwrap();
