@@ -124,7 +124,7 @@ pub async fn check(system: &dyn System, nodes: &BTreeMap<NodeId, SocketAddr>) ->
     let mut states = read(system, nodes).await;
     for _ in 1..ATTEMPTS {
         // A state that changes while it is read, as when a lease ends, is not told.
-        let asks_again = (1..nodes.len()).contains(&states.len()) && began.elapsed() < RETRY_TIME;
+        let asks_again = states.len() < nodes.len() && began.elapsed() < RETRY_TIME;
         if !asks_again && states.windows(2).all(|pair| pair[0].1.revision == pair[1].1.revision) {
             break;
         }
@@ -242,6 +242,11 @@ pub(in crate::run) fn compare(states: &States) -> Option<Check> {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::atomic::{AtomicU32, Ordering};
+
+    use systems::{BoxFuture, Client, NodeStatus, Nodes};
+    use workloads::workload::Interface;
+
     use super::*;
 
     /// For each node its revision, and the value of the key `x` unless that is empty.
@@ -282,6 +287,36 @@ mod tests {
         for unproved in [&[(5, "a")][..], &[(0, "a"), (0, "a")], &[]] {
             assert_eq!(verdict(&[unproved]), (Verdict::Unknown, false), "{unproved:?}");
         }
+    }
+
+    /// Tells no state for the first two requests, as when a lease ends on all nodes during the reads.
+    struct Changing(AtomicU32);
+
+    impl Nodes for Changing {
+        fn name(&self) -> &'static str {
+            "changing"
+        }
+
+        fn status(&self, _: SocketAddr, _: Duration) -> BoxFuture<'_, Option<NodeStatus>> {
+            Box::pin(async { None })
+        }
+    }
+
+    impl System for Changing {
+        fn replica(&self, _: SocketAddr) -> BoxFuture<'_, Option<ReplicaState>> {
+            let is_settled = self.0.fetch_add(1, Ordering::Relaxed) >= 2;
+            Box::pin(async move { is_settled.then(|| states(&[(5, "a")]).remove(0).1) })
+        }
+
+        fn client(&self, _: NodeId, _: SocketAddr, _: Interface) -> Box<dyn Client> {
+            unreachable!("the check needs no client")
+        }
+    }
+
+    #[tokio::test]
+    async fn nodes_are_asked_again_even_if_none_has_told_its_state() {
+        let nodes = [1, 2].map(|it| (NodeId(it), SocketAddr::from(([127, 0, 0, 1], it)))).into();
+        assert_eq!(check(&Changing(AtomicU32::new(0)), &nodes).await.verdict, Verdict::Valid);
     }
 
     #[test]
