@@ -216,7 +216,7 @@ fn a_pattern_that_would_declare_every_error_is_refused() {
         format!("{start}\nclient = {{ run = ['true'], expected = ['{pattern}'] }}")
     };
     refused(&file("rate limit|"), &["client.expected", "every error"]);
-    assert!(Trial::read(&file("^$")).is_ok());
+    assert!(Trial::read(file("^$")).is_ok());
 }
 
 #[test]

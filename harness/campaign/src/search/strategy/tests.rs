@@ -230,6 +230,7 @@ fn every_run_is_one_that_the_adapter_file_accepts() {
     let path = folder.path().join("mine.toml");
     let options = "nodes = [1, 2], time-limit = ['9s'], faults = ['kill', 'partition', 'partial']";
     let text = mine(&format!("{SETTINGS}[hunt]\noptions = {{ {options} }}"));
+    let text = text.replacen("['true']", "['true', '{{ settings.w }}']", 1);
     std::fs::write(&path, &text).unwrap();
     let jobs = jobs(adapted(&text, "").unwrap());
     assert_eq!(values(&jobs, "nodes"), ["1", "2"]);
