@@ -95,7 +95,7 @@ def run_node(number: int, data: str, peers: list[str]) -> None:
         allow_reuse_address = daemon_threads = True
         request_queue_size = 100
 
-    if SWITCH in ("hangs-at-sigterm", "hangs-behind-a-script") and not node.is_restarted:
+    if SWITCH.startswith(("hangs-at-sigterm", "hangs-behind")) and not node.is_restarted:
         signal.signal(signal.SIGTERM, signal.SIG_IGN)
     if SWITCH == "hangs-at-the-end":
         signal.signal(signal.SIGTERM, lambda *_: time.sleep(999))
@@ -104,7 +104,7 @@ def run_node(number: int, data: str, peers: list[str]) -> None:
     if SWITCH == "drains":
         Server.daemon_threads = False
         signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
-    if SWITCH == "fails-at-sigterm":
+    if SWITCH in ("fails-at-sigterm", "fails-behind-a-script"):
         signal.signal(signal.SIGTERM, lambda *_: os._exit(3))
     if not node.leads:
         threading.Thread(target=node.follow, daemon=True).start()

@@ -28,12 +28,15 @@ const CASES: &[Case] = &[
     ("hangs-at-sigterm", "restart n1", "", Some("crash")),
     ("hangs-at-the-end", KILL, "", Some("crash")),
     ("hangs-behind-a-script", "restart n1", "", Some("crash")),
+    ("hangs-behind-a-trap", "restart n1", "", Some("crash")),
+    ("fails-behind-a-script", "restart n1", "", Some("crash")),
     ("fails-at-sigterm", "restart n1", "", Some("crash")),
     ("fails-an-assertion", KILL, "", Some("clients")),
     ("lone-servers", "pause n2", "", Some("cluster")),
     ("empty-fault", "command cut", EMPTY_FAULT, Some("faults")),
     ("correct", "restart n1", DIGEST, None),
     ("drains", KILL, "", None),
+    ("leaves-a-helper", "restart n1", "", None),
     ("interrupts-itself", KILL, "", None),
     ("logs-errors", KILL, "", None),
     ("refuses-cas-plainly", KILL, "", None),
@@ -61,8 +64,13 @@ fn project((switch, fault, more, _): Case) -> TestFolder {
     write("claims.py", include_str!("claims.py"));
     write("breakwater_client.py", include_str!("../../examples/adapter/breakwater_client.py"));
     let options = "nodes = 2, keys = 2, rate = 40, recovery-limit = '3s'";
-    let shell =
-        if switch == "hangs-behind-a-script" { r#""sh", "-c", '"$@"; exit', "sh","# } else { "" };
+    let script = match switch {
+        "hangs-behind-a-script" | "fails-behind-a-script" => Some(r#""$@"; exit"#),
+        "hangs-behind-a-trap" => Some(r#""$@" & trap "exit 0" TERM; wait"#),
+        "leaves-a-helper" => Some(r#"(trap "" TERM; exec sleep 999) & "$@"; exit"#),
+        _ => None,
+    };
+    let shell = script.map(|it| format!(r#""sh", "-c", '{it}', "sh","#)).unwrap_or_default();
     let peers = "{{ peers | map(attribute='address') | join(',') }}";
     write(
         "adapter.toml",

@@ -268,7 +268,8 @@ impl Worker {
                     let status = status.unwrap_or(-1);
                     let problem = format!(
                         "{node} ended with status {status} on SIGTERM (if that is its ordinary stop, \
-                         write `shutdown = {status}` in [exits])"
+                         write `shutdown = {status}` in [exits]; if only its first process may get the \
+                         signal, write `stop-signal = \"SIGTERM\"` in [node])"
                     );
                     if status < 128 && !was_hindered && !self.control.may_exit_with(node, status) {
                         self.done.undeclared_exit.get_or_insert_with(|| problem.clone());

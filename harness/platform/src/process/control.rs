@@ -314,7 +314,12 @@ impl ProcessControl for NodeProcesses {
                     nix::sys::signal::kill(nix::unistd::Pid::from_raw(running.main), signal)
                         .unwrap_or(())
                 }
-                None => self.signal(running, Signal::SIGTERM)?,
+                None => {
+                    if let Some(server) = tree::server_behind(running.main, &members(running)?) {
+                        running.stub.await_server(server)?;
+                    }
+                    self.signal(running, Signal::SIGTERM)?;
+                }
             }
             // A paused process would not receive the signal. In a traced one, SIGCONT interrupts waits.
             if is_paused {
@@ -323,7 +328,7 @@ impl ProcessControl for NodeProcesses {
             if running.ended_within(patience)? {
                 slot.reap()?;
             } else {
-                // The main process may be gone, and the stub waits for the others.
+                // The main process may be gone, and the stub waits for the server.
                 return self.kill_running(node, &mut slot);
             }
         }

@@ -162,10 +162,20 @@ impl Stub {
     /// Sends a signal to every process of the node at once. If the node has ended, this does
     /// nothing; the pidfd reports the end.
     pub(crate) fn signal_all(&self, signal: i32) -> Result<(), PlatformError> {
-        let what = format!("send signal {signal} to a whole node");
         let order = u8::try_from(signal).expect("signals are small");
+        self.order(&[order], format!("send signal {signal} to a whole node"))
+    }
+
+    /// Lets the node outlast its main process until `server` has ended too, and take its exit status. `server` is a pid
+    /// in the node's namespace.
+    pub(crate) fn await_server(&self, server: i32) -> Result<(), PlatformError> {
+        let order = [&[child::AWAIT_SERVER][..], &server.to_ne_bytes()].concat();
+        self.order(&order, "tell a node which process is its server".to_owned())
+    }
+
+    fn order(&self, order: &[u8], what: String) -> Result<(), PlatformError> {
         let sent = (&self.orders)
-            .write_all(&[order])
+            .write_all(order)
             .map_err(|error| PlatformError::os(&what, error))
             .and_then(|()| self.read_answer(&what));
         match sent {

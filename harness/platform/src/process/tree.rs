@@ -2,11 +2,12 @@
 //! ends becomes a child of the stub (pid 1 of its namespace, or a subreaper), so none escapes by
 //! daemonising.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::Path;
 
-use procfs::process::{Process, Task, all_processes};
+use procfs::net::TcpState;
+use procfs::process::{FDInfo, FDTarget, Process, Task, all_processes};
 
 /// State letters of /proc: `R`, `S`, `D`, `T`, `Z`, ...
 type State = u8;
@@ -82,6 +83,24 @@ pub(crate) fn none_stopped(processes: &BTreeMap<i32, i32>) -> bool {
 
 fn is_halted(state: State) -> bool {
     matches!(state, b'T' | b't' | b'Z' | b'X')
+}
+
+/// The server that the start script `main` has started, as its pid in its own namespace: the newest of the `processes`
+/// that listen on a TCP port and whose parents do not. `None` if `main` listens itself.
+pub(crate) fn server_behind(main: i32, processes: &BTreeMap<i32, i32>) -> Option<i32> {
+    let script = Process::new(main).ok().filter(|_| processes.len() > 1)?;
+    let sockets = script.tcp().into_iter().chain(script.tcp6()).flatten();
+    let listening =
+        BTreeSet::from_iter(sockets.filter(|it| it.state == TcpState::Listen).map(|it| it.inode));
+    let is_listening =
+        |file: FDInfo| matches!(file.target, FDTarget::Socket(it) if listening.contains(&it));
+    let listens = |pid: &i32| {
+        Process::new(*pid).and_then(|it| it.fd()).is_ok_and(|all| all.flatten().any(is_listening))
+    };
+    let servers = BTreeSet::from_iter(processes.keys().copied().filter(listens));
+    let topmost = servers.iter().filter(|pid| !servers.contains(&processes[pid]));
+    let start = |pid: &&i32| Some(Process::new(**pid).ok()?.stat().ok()?.starttime);
+    innermost_pid(*topmost.max_by_key(start).filter(|_| !servers.contains(&main))?)
 }
 
 /// The pid of a process in its innermost pid namespace.

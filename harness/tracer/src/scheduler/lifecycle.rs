@@ -6,8 +6,7 @@ use std::rc::Rc;
 use crate::WorldError;
 use crate::enclosure::node_machine::NodeMachine;
 use crate::ptrace::tracee::Tracee;
-use crate::tracer::tables::Shutdown;
-use crate::tracer::tables::{Id, Next, Process, State, Wait};
+use crate::tracer::tables::{Id, Next, Process, Server, State, Wait};
 use crate::tracer::world::World;
 
 /// Maximum number of distinct child deaths by signal that are kept for a node.
@@ -182,11 +181,16 @@ impl World {
         self.record_event(process.node, &format!("process {} ended: {status}", process.inside))?;
         if let Some(child) = process.last_signal.as_ref().filter(|last| status == 128 + last.signal)
             && let Some(node) = self.nodes.get_mut(&process.node)
-            && (node.main != Some(id) || node.shutdown == Shutdown::AwaitsOthers)
+            && (node.main != Some(id) || node.server == Server::Stopping(id))
             && node.signalled_children.len() < SIGNALLED_CHILDREN_MAX
             && !node.signalled_children.contains(child)
         {
             node.signalled_children.push(child.clone());
+        }
+        if let Some(node) = self.nodes.get_mut(&process.node)
+            && node.server == Server::Stopping(id)
+        {
+            node.server = Server::Ended { status };
         }
         if self.nodes.get(&process.node).is_some_and(|node| node.main == Some(id)) {
             self.end_main_process(process.node, status)?;
@@ -207,22 +211,19 @@ impl World {
         Ok(())
     }
 
-    /// Ends a node whose main process has ended, unless its other processes still have time to stop.
+    /// Ends a node whose main process has ended. If its server is still stopping, that takes the place of the script.
     fn end_main_process(&mut self, number: u16, status: i32) -> Result<(), WorldError> {
-        const TERMINATED: i32 = 128 + libc::SIGTERM;
-        let other = self.processes.iter().find(|(_, it)| it.node == number).map(|(id, _)| *id);
         let Some(node) = self.nodes.get_mut(&number) else { return Ok(()) };
-        let is_stopping = match node.shutdown {
-            Shutdown::NotRequested => false,
-            Shutdown::Requested => status == TERMINATED,
-            Shutdown::AwaitsOthers => status != 128 + libc::SIGKILL,
-        };
-        node.main = other.filter(|_| is_stopping);
-        if node.main.is_some() {
-            node.shutdown = Shutdown::AwaitsOthers;
-            return Ok(());
-        }
-        node.status = Some(if is_stopping { TERMINATED } else { status });
+        node.status = Some(match node.server {
+            Server::Stopping(server) if status != 128 + libc::SIGKILL => {
+                node.main = Some(server);
+                return Ok(());
+            }
+            // The script has died of the signal, and so has not seen how its server ended.
+            Server::Ended { status: of_server } if status == 128 + libc::SIGTERM => of_server,
+            _ => status,
+        });
+        node.main = None;
         node.ended_at = self.clock.now;
         self.kill_node(number)
     }

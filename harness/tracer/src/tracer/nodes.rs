@@ -13,8 +13,7 @@ use crate::events::Kind;
 use crate::faults::triggered_faults::Occurrence;
 use crate::ptrace::start::Program;
 use crate::requests::{ANSWER_MAX, DiskRequest, NodeState, Request};
-use crate::tracer::tables::Shutdown;
-use crate::tracer::tables::{Id, Next, Wait};
+use crate::tracer::tables::{Id, Next, Server, Wait};
 use crate::tracer::world::{Action, Trouble, World};
 
 /// Maximum number of probe packets in one request.
@@ -96,10 +95,15 @@ impl World {
             Request::Terminate(node) => {
                 self.read_cpu_time(node);
                 self.triggered_faults.down.remove(&node);
-                if let Some(node) = self.nodes.get_mut(&node) {
-                    node.shutdown = Shutdown::Requested;
-                }
                 let own = self.processes.iter().filter(|(_, process)| process.node == node);
+                let servers = own.clone().filter(|(_, it)| it.has_listened).map(|(id, _)| *id);
+                let servers = Vec::from_iter(servers);
+                if let Some(node) = self.nodes.get_mut(&node)
+                    && node.main.is_some_and(|main| !servers.contains(&main))
+                    && let Some(newest) = servers.last()
+                {
+                    node.server = Server::Stopping(*newest);
+                }
                 for process in own.map(|(id, _)| *id).collect::<Vec<Id>>() {
                     self.send_signal(process, SIGTERM);
                 }

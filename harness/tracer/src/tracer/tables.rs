@@ -64,6 +64,8 @@ pub(crate) struct Process {
     pub(crate) root: Option<Rc<Root>>,
     /// See [`Setup::launcher_argument`](crate::Setup::launcher_argument).
     pub(crate) is_launcher: bool,
+    /// Whether it has listened on a TCP port.
+    pub(crate) has_listened: bool,
     /// Descriptors from which it reads signals, each with the set of its signals.
     pub(crate) signal_files: BTreeMap<i32, u64>,
     /// The last signal that may end it, with the name that it had then.
@@ -88,6 +90,7 @@ impl Process {
             armed: Armed::default(),
             root: None,
             is_launcher: false,
+            has_listened: false,
             signal_files: BTreeMap::new(),
             last_signal: None,
         })
@@ -141,7 +144,7 @@ fn owned(descriptor: libc::c_long) -> io::Result<OwnedFd> {
 pub(crate) struct Node {
     /// The main process, if it runs.
     pub(crate) main: Option<Id>,
-    pub(crate) shutdown: Shutdown,
+    pub(crate) server: Server,
     /// Exit status of the last main process.
     pub(crate) status: Option<i32>,
     /// The time of the world at which the last main process ended.
@@ -155,12 +158,13 @@ pub(crate) struct Node {
     pub(crate) random: ChaCha8Rng,
 }
 
-/// How far a node is with a stop by SIGTERM.
+/// During a stop by SIGTERM, the process that serves behind a start script without `exec`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Shutdown {
-    NotRequested,
-    Requested,
-    /// The main process has died of the signal, like a start script without `exec`. One of the processes that are
-    /// left stands in for it.
-    AwaitsOthers,
+pub(crate) enum Server {
+    /// The main process is the server, or no stop was requested.
+    Main,
+    Stopping(Id),
+    Ended {
+        status: i32,
+    },
 }

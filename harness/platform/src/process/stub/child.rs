@@ -284,24 +284,36 @@ fn signal_all(isolation: Isolation, signal: i32) -> i32 {
     }
 }
 
-/// Reaps children and obeys orders, until the main process or the harness ends.
+/// The order to wait for the process whose pid follows. Each other order is a signal.
+pub(super) const AWAIT_SERVER: u8 = u8::MAX;
+
+/// A process on whose end the node's end depends.
+#[derive(Clone, Copy)]
+struct Watched {
+    pid: i32,
+    status: Option<i32>,
+}
+
+/// Reaps children and obeys orders, until the node or the harness ends.
 fn serve(isolation: Isolation, main: i32) -> ! {
+    /// The server's parent may reap it, and then no signal tells of its end.
+    const SERVER_POLL_MILLIS: i32 = 20;
     let poll_in = |fd| libc::pollfd { fd, events: libc::POLLIN, revents: 0 };
     let mut fds = [poll_in(ORDERS), poll_in(SIGNAL_FD)];
-    let (mut ended, mut last_order) = (None, 0);
+    // The main process, and the server. They differ only during a stop behind a start script.
+    let mut watched = [Watched { pid: main, status: None }; 2];
     loop {
-        let reaped = reap(main);
-        ended = ended.or(reaped);
-        if let Some(status) = ended {
-            // A start script without `exec` dies of SIGTERM at once, and its server may need longer.
-            let is_stopping = status == 128 + libc::SIGTERM && last_order == libc::SIGTERM;
-            if !(is_stopping && has_children()) {
-                let is_killed = last_order == libc::SIGKILL && status == 128 + libc::SIGTERM;
-                end(isolation, main, if is_killed { 128 + libc::SIGKILL } else { status });
-            }
+        reap(main, &mut watched);
+        let [script, server] = watched;
+        match (script.status, server.status) {
+            (Some(status), _) if status == 128 + libc::SIGKILL => end(isolation, main, status),
+            (Some(_), Some(status)) => end(isolation, main, status),
+            (Some(status), None) if !exists(server.pid) => end(isolation, main, status),
+            _ => {}
         }
+        let timeout = if script.status.is_some() { SERVER_POLL_MILLIS } else { -1 };
         // SAFETY: pointer and length describe `fds`.
-        let ready = unsafe { libc::poll(fds.as_mut_ptr(), 2, -1) };
+        let ready = unsafe { libc::poll(fds.as_mut_ptr(), 2, timeout) };
         if ready <= 0 {
             continue;
         }
@@ -312,28 +324,32 @@ fn serve(isolation: Isolation, main: i32) -> ! {
         let mut order = 0_u8;
         // SAFETY: room for one byte is what is passed.
         match unsafe { libc::read(ORDERS, (&raw mut order).cast(), 1) } {
-            1 => {
-                // A paused node gets SIGCONT after its SIGTERM.
-                if i32::from(order) != libc::SIGCONT {
-                    last_order = i32::from(order);
-                }
-                answer(ANSWERS, SIGNALLED, signal_all(isolation, i32::from(order)));
+            1 if order == AWAIT_SERVER => {
+                let pid = &raw mut watched[1].pid;
+                // SAFETY: pointer and length describe the pid, which was written together with the order.
+                unsafe { libc::read(ORDERS, pid.cast(), size_of::<i32>()) };
+                answer(ANSWERS, SIGNALLED, 0);
             }
+            1 => answer(ANSWERS, SIGNALLED, signal_all(isolation, i32::from(order))),
             _ if errno() == libc::EINTR => {}
             _ => end(isolation, main, HARNESS_GONE),
         }
     }
 }
 
-/// Reaps all ended children. Returns the status of the main process if it was among them.
-fn reap(main: i32) -> Option<i32> {
-    let mut ended = None;
+fn exists(pid: i32) -> bool {
+    // SAFETY: no pointers, and no signal is sent.
+    unsafe { libc::kill(pid, 0) == 0 || errno() == libc::EPERM }
+}
+
+/// Reaps all ended children, and notes the statuses of the `watched` ones.
+fn reap(main: i32, watched: &mut [Watched]) {
     loop {
         let mut status = 0;
         // SAFETY: `status` is valid for writing.
         let pid = unsafe { libc::waitpid(-1, &raw mut status, libc::WNOHANG) };
         if pid <= 0 {
-            return ended;
+            return;
         }
         if pid == main && libc::WIFSTOPPED(status) {
             // Only a traced launcher reports its stops.
@@ -341,12 +357,12 @@ fn reap(main: i32) -> Option<i32> {
                 // SAFETY: no pointers. The child is not reaped yet, so the pid is still its own.
                 unsafe { libc::kill(main, libc::SIGKILL) };
             }
-        } else if pid == main {
-            ended = Some(if libc::WIFSIGNALED(status) {
-                128 + libc::WTERMSIG(status)
-            } else {
-                libc::WEXITSTATUS(status)
-            });
+        } else if !libc::WIFSTOPPED(status) {
+            let status = match libc::WIFSIGNALED(status) {
+                true => 128 + libc::WTERMSIG(status),
+                false => libc::WEXITSTATUS(status),
+            };
+            watched.iter_mut().filter(|it| it.pid == pid).for_each(|it| it.status = Some(status));
         }
     }
 }
@@ -385,7 +401,7 @@ fn kill_children(main: i32) {
             // SAFETY: no pointers. The child is not reaped yet, so the pid is still its own.
             unsafe { libc::kill(pid, libc::SIGKILL) };
         });
-        reap(main);
+        reap(main, &mut []);
         if !has_children() {
             return;
         }
