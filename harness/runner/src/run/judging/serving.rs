@@ -3,13 +3,15 @@
 //! A fault explains the errors until some time after its heal. An election or an overload explains those around it.
 //! A correct "no" is no error, nor is a refusal that may be one, and `client.expected` declares others. Any remaining
 //! error could still be a stale connection, or come from a node that never serves such requests, like a standby. So
-//! only three things are evidence:
+//! only four things are evidence:
 //!
 //! - A node goes back and forth between serving a kind of request and failing it.
 //! - For seconds, a node fails a kind of request that it has served in the same role.
+//! - For seconds, a node fails a kind of request that it has never served, but that followers do serve.
 //! - After the last heal, a node fails every read of one key, and serves the reads of others.
 
 mod calm;
+mod conflicts;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +23,7 @@ use report::results::RunFacts;
 use report::words;
 use systems::ClientFailure;
 use workloads::checker::{Anomaly, Check, Verdict};
-use workloads::history::effect::{Dependence, continues_session, well_known_effect};
+use workloads::history::effect::continues_session;
 use workloads::history::{Event, EventKind};
 
 pub(in crate::run) use self::calm::AFTERMATH_MIN;
@@ -44,6 +46,8 @@ const SLOW: u64 = SECOND / 2;
 const BURST: u64 = SECOND / 5;
 /// Number of relapses in one calm period that are a violation. Fewer may be stale connections of a pool.
 const RELAPSES_MIN: usize = 4;
+/// Relapses have ceased if none came for this many times the longest gap between two.
+const QUIET_GAPS: u64 = 2;
 /// Number of failed reads of one key that are a violation.
 const REFUSALS_MIN: usize = 3;
 /// Maximum number of different errors that get an example.
@@ -61,6 +65,8 @@ pub(in crate::run) struct Input<'a> {
     pub(in crate::run) facts: &'a RunFacts,
     pub(in crate::run) journal: &'a [NodeEvent],
     pub(in crate::run) is_simulated: bool,
+    /// Whether the operations are those of linearizable registers.
+    pub(in crate::run) has_registers: bool,
     /// Whether an invocation only reads.
     pub(in crate::run) is_read: &'a dyn Fn(&Event) -> bool,
     /// Whether the adapter file declares an error.
@@ -69,7 +75,8 @@ pub(in crate::run) struct Input<'a> {
 
 pub(in crate::run) fn check(input: &Input<'_>) -> Check {
     let operations = pair_events(input.events);
-    let conflicts = possible_conflicts(input, &operations);
+    let calm = calm::operations(input, &operations);
+    let conflicts = conflicts::possible(input, &operations, &calm);
     let is_unexplained = |operation: &TimedOperation<'_>| {
         error_of(operation).is_some_and(|error| {
             // The check `clients` judges the failures of a client program.
@@ -79,9 +86,9 @@ pub(in crate::run) fn check(input: &Input<'_>) -> Check {
                 || ClientFailure::from_error(error).is_some())
         })
     };
-    let calm = calm::operations(input, &operations);
     let mut found = relapses(input, &calm, &is_unexplained);
     found.extend(outages(input, &calm, &is_unexplained));
+    found.extend(absentees(input, &operations, &calm, &is_unexplained));
     found.extend(refused_keys(input, &operations, &is_unexplained));
     let mut seen = BTreeSet::new();
     found.retain(|(operation, ..)| seen.insert(error_of(operation).map(identity_of)));
@@ -131,35 +138,6 @@ fn example((operation, kind, evidence): Found<'_>) -> Anomaly {
     anomaly
 }
 
-/// The indexes of the refused changes that may be a correct "no" without saying so: those that overlap another change
-/// of their key, and those that may have a condition, like a `cas`, unless the client marks its "no" for them.
-fn possible_conflicts(input: &Input<'_>, operations: &[TimedOperation<'_>]) -> BTreeSet<u64> {
-    let changes = || operations.iter().filter(|it| !(input.is_read)(it.invocation));
-    let marked = changes().filter(|it| error_of(it).is_some_and(refusal::is_correct));
-    let marked = BTreeSet::from_iter(marked.map(|it| &it.invocation.f));
-    let mut by_key = BTreeMap::<_, Vec<_>>::new();
-    changes().for_each(|it| by_key.entry(&it.invocation.key).or_default().push(it));
-    let mut conflicts = BTreeSet::new();
-    for changes in by_key.values() {
-        let mut busy_until = 0;
-        for (position, change) in changes.iter().enumerate() {
-            let Event { f, time, index, .. } = change.invocation;
-            let end = change.end().unwrap_or(u64::MAX);
-            let overlaps = *time < busy_until
-                || changes.get(position + 1).is_some_and(|next| next.invocation.time < end);
-            // A transfer needs the money, and the other unconditional changes need nothing.
-            let is_unconditional = *f != "transfer"
-                && well_known_effect(f).is_some_and(|(_, needs)| needs == Dependence::None);
-            let may_have_condition = !is_unconditional && !marked.contains(f);
-            if change.outcome() == EventKind::Fail && (overlaps || may_have_condition) {
-                conflicts.insert(*index);
-            }
-            busy_until = busy_until.max(end);
-        }
-    }
-    conflicts
-}
-
 /// The errors between two successes of the same node and kind of request in one calm period, if there are enough.
 /// Errors without a success between them count once.
 fn relapses<'a>(
@@ -188,10 +166,13 @@ fn relapses<'a>(
             (*error, *failed_until) = (Some(operation), operation.end().unwrap_or(u64::MAX));
         }
     }
-    let found = |mut all: Vec<&'a TimedOperation<'a>>| {
+    let found = |(period, mut all): (usize, Vec<&'a TimedOperation<'a>>)| {
         all.sort_by_key(|it| it.invocation.time);
         // A node that drops all connections at once fails several kinds of request.
         all.dedup_by(|later, earlier| later.invocation.time - earlier.invocation.time < BURST);
+        if all.len() >= RELAPSES_MIN && is_gradual_recovery(input, calm, period, &all) {
+            all.clear();
+        }
         let evidence = format!(
             "A failed between two successes of its kind on its node. That happened {} in a time without \
              a fault, an election or an overload.",
@@ -200,7 +181,24 @@ fn relapses<'a>(
         let count = if all.len() < RELAPSES_MIN { 0 } else { all.len() };
         all.into_iter().take(count).map(move |it| (it, RELAPSE, evidence.clone()))
     };
-    by_period.into_values().flat_map(found).collect()
+    by_period.into_iter().flat_map(found).collect()
+}
+
+/// Whether the `relapses` of a calm `period` follow a fault, and have clearly ceased within the recovery limit, as when a
+/// circuit breaker lets more and more requests through.
+fn is_gradual_recovery(
+    input: &Input<'_>,
+    calm: &[Calm<'_>],
+    period: usize,
+    relapses: &[&TimedOperation<'_>],
+) -> bool {
+    let times = Vec::from_iter(relapses.iter().map(|it| it.invocation.time));
+    let (Some(first), Some(last)) = (times.first(), times.last()) else { return false };
+    let heals = input.faults.iter().filter_map(|it| it.healed_time);
+    let longest_gap = times.array_windows().map(|[one, next]| next - one).max().unwrap_or(0);
+    let ceased = last + SECOND.max(QUIET_GAPS * longest_gap);
+    heals.filter(|heal| heal <= first).any(|heal| last - heal <= input.facts.recovery_limit)
+        && calm.iter().any(|it| it.period == period && it.operation.invocation.time >= ceased)
 }
 
 /// The indexes of the errors that may come from a connection which the node had closed: those of a process that was
@@ -256,12 +254,56 @@ fn outages<'a>(
     }
     // A cluster that has not recovered is a failure of its own.
     all.extend(open.into_values().filter(|_| input.facts.recovery.is_some()));
-    let with_timeouts = if input.is_simulated { STALL_SIMULATED } else { STALL_REAL };
     let judged = |errors: Vec<&'a TimedOperation<'a>>| {
         let refusals = Vec::from_iter(errors.iter().copied().filter(|it| is_prompt(it)));
-        as_outage(&errors, with_timeouts).or_else(|| as_outage(&refusals, OUTAGE))
+        as_outage(&errors, stall(input)).or_else(|| as_outage(&refusals, OUTAGE))
     };
     all.into_iter().filter_map(judged).collect()
+}
+
+/// The first error of each follower that has not yet served a kind of request, although a node that never led serves that
+/// kind. Otherwise it may be a standby. After a fault it may be recovering, so errors count there only if it never serves
+/// that kind.
+fn absentees<'a>(
+    input: &Input<'_>,
+    operations: &[TimedOperation<'_>],
+    calm: &[Calm<'a>],
+    is_unexplained: &dyn Fn(&TimedOperation<'_>) -> bool,
+) -> Vec<Found<'a>> {
+    let roles = input.facts.roles.iter().flat_map(|sample| &sample.nodes);
+    let leaders = roles.filter(|(_, role)| role.is_leader()).map(|(node, _)| node.to_string());
+    let leaders = BTreeSet::from_iter(leaders);
+    let is_served = |it: &TimedOperation<'_>| error_of(it).is_none_or(refusal::is_correct);
+    let kind = |it: &TimedOperation<'_>| (it.invocation.f.clone(), (input.is_read)(it.invocation));
+    let mut by_followers = BTreeMap::<_, usize>::new();
+    for it in calm.iter().map(|it| it.operation).filter(|it| it.outcome() == EventKind::Ok) {
+        if it.node().is_some_and(|node| !leaders.is_empty() && !leaders.contains(node)) {
+            *by_followers.entry(kind(it)).or_default() += 1;
+        }
+    }
+    let mut first_served = BTreeMap::new();
+    for it in operations.iter().filter(|it| is_served(it)) {
+        first_served.entry((it.node(), kind(it))).or_insert(it.invocation.time);
+    }
+    let mut errors = BTreeMap::<_, Vec<&TimedOperation<'_>>>::new();
+    for &Calm { operation, upheavals, .. } in calm.iter().filter(|it| !it.leads) {
+        let is_absent = first_served
+            .get(&(operation.node(), kind(operation)))
+            .is_none_or(|first| upheavals == 0 && operation.invocation.time < *first);
+        if is_absent
+            && by_followers.get(&kind(operation)).is_some_and(|count| *count >= OUTAGE.1)
+            && is_unexplained(operation)
+            && (is_prompt(operation) || !continues_session(&operation.invocation.f))
+        {
+            errors.entry((operation.node(), kind(operation))).or_default().push(operation);
+        }
+    }
+    let least = (stall(input).0, OUTAGE.1);
+    errors.into_values().filter_map(|all| as_outage(&all, least)).collect()
+}
+
+fn stall(input: &Input<'_>) -> (u64, usize) {
+    if input.is_simulated { STALL_SIMULATED } else { STALL_REAL }
 }
 
 /// The first of these `errors`, if they last for the time and reach the number in `least`.
@@ -270,8 +312,8 @@ fn as_outage<'a>(errors: &[&'a TimedOperation<'a>], least: (u64, usize)) -> Opti
     let length = last.invocation.time - first.invocation.time;
     (length >= least.0 && errors.len() >= least.1).then(|| {
         let evidence = format!(
-            "From A on, its node served no request of this kind for {}, without a fault, an election or \
-             an overload.",
+            "From A on, its node served no request of this kind for {}, also without a fault, an election \
+             or an overload.",
             words::duration(length)
         );
         (*first, LONG_OUTAGE, evidence)

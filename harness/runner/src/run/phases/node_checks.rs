@@ -111,12 +111,16 @@ fn check_serving(
     let is_read = &|it: &Event| effects.iter().any(|effects| effects.only_reads(&it.f, &it.value));
     let is_declared = &|error: &str| adapter_file.expects_error(error);
     let (journal, is_simulated) = (&cluster.events(), options.spec.is_simulated());
+    let has_registers = matches!(&options.parts[..], [only] if only.workload.name == "register"
+        && only.promise.read_mode == systems::ReadMode::Linearizable
+        && only.promise.property.is_none_or(|it| it == "linearizable"));
     serving::check(&serving::Input {
         events,
         faults,
         facts,
         journal,
         is_simulated,
+        has_registers,
         is_read,
         is_declared,
     })

@@ -14,7 +14,9 @@ use crate::node_journal::Change;
 pub(in crate::run) const AFTERMATH_MIN: u64 = 2 * SECOND;
 /// Time before and after a change of roles in which it explains errors.
 const ELECTION_MARGIN: u64 = SECOND;
-/// The same for a slow answer.
+/// Maximum number of elections before the first fault of a simulated run that explain errors.
+const ELECTIONS_MAX: usize = 3;
+/// Time before and after a slow answer in which it explains errors.
 const OVERLOAD_MARGIN: u64 = SECOND / 10;
 /// A slow answer shows an overload only if it took this many times as long as the fastest of its function.
 const SLOWDOWN_MIN: u64 = 4;
@@ -41,7 +43,13 @@ pub(super) fn operations<'a>(
     let mut disturbances = Vec::from_iter(outages(input).map(|it| {
         it.start..it.end.saturating_add(it.end.saturating_sub(it.start).max(AFTERMATH_MIN))
     }));
-    disturbances.extend(roles.changes.iter().cloned().map(widened(ELECTION_MARGIN)));
+    // In virtual time no busy machine causes elections, so a cluster that keeps electing is unstable.
+    let first_fault = disturbances.iter().map(|it| it.start).min().unwrap_or(u64::MAX);
+    let unprovoked = roles.claims.values().flat_map(|all| &all[1..]);
+    let is_unstable = input.is_simulated
+        && unprovoked.filter(|(time, leads)| *leads && *time < first_fault).count() > ELECTIONS_MAX;
+    let elections = roles.changes.iter().filter(|it| !is_unstable || it.end >= first_fault);
+    disturbances.extend(elections.cloned().map(widened(ELECTION_MARGIN)));
     let mut upheavals = Vec::from_iter(disturbances.iter().map(|it| it.start));
     upheavals.sort_unstable();
     disturbances.extend(overloads(operations).map(widened(OVERLOAD_MARGIN)));

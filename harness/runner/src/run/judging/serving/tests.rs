@@ -45,6 +45,7 @@ fn anomalies_of(
         facts,
         journal: &[],
         is_simulated: true,
+        has_registers: false,
         is_read: &|_| f == "read",
         is_declared,
     });
@@ -143,6 +144,7 @@ fn fails(leads_until: u64, operation: impl Fn(u64) -> (&'static str, u64, EventK
         facts,
         journal: &[],
         is_simulated: true,
+        has_registers: false,
         is_read: &|event| event.f == "read",
         is_declared: &|_| false,
     };
@@ -185,4 +187,104 @@ fn one_slow_answer_does_not_excuse_the_outage_after_it() {
         10.. if number % 2 == 0 => ("read", 1, EventKind::Fail),
         _ => (if number % 2 == 0 { "read" } else { "write" }, 1, EventKind::Ok),
     }));
+}
+
+/// An operation: its node, its function, its value, and whether it succeeds.
+type Request = (u16, &'static str, Value, bool);
+
+/// Judges a simulated run of 20 s on three nodes, with one operation on one register each 50 ms. `leader` gives the
+/// leader in each second.
+fn cluster_fails(
+    faults: &[FaultRecord],
+    leader: impl Fn(u64) -> u16,
+    request: impl Fn(u64) -> Request,
+) -> bool {
+    let pair = |number: u64| {
+        let (node, f, value, succeeds) = request(number);
+        let outcome = if succeeds { EventKind::Ok } else { EventKind::Fail };
+        [(0, EventKind::Invoke), (1, outcome)].map(|(offset, kind)| Event {
+            index: number * 2 + offset,
+            time: number * STEP / 2 + offset,
+            scheduled: None,
+            process: Process::Client(node.into()),
+            kind,
+            f: f.into(),
+            key: None,
+            value: value.clone(),
+            error: (kind == EventKind::Fail).then(|| "internal error".into()),
+            node: Some(format!("n{node}").into()),
+        })
+    };
+    let sample = |second: u64| {
+        let of_node = |node: u16| {
+            let role = if node == leader(second) { "leader" } else { "follower" }.to_owned();
+            (NodeId(node), NodeRole { role, term: 1, committed: None })
+        };
+        RoleSample { time: second * SECOND, nodes: (1..=3).map(of_node).collect() }
+    };
+    let facts = &RunFacts {
+        roles: (0..20).map(sample).collect(),
+        recovery: Some(0),
+        recovery_limit: 10 * SECOND,
+        ..RunFacts::default()
+    };
+    let input = Input {
+        events: &Vec::from_iter((0..400).flat_map(pair)),
+        faults,
+        facts,
+        journal: &[],
+        is_simulated: true,
+        has_registers: true,
+        is_read: &|event| event.f == "read",
+        is_declared: &|_| false,
+    };
+    check(&input).verdict == Verdict::Invalid
+}
+
+/// Reads of the three nodes in turn. `serves` gets the node and the second.
+fn reads(serves: impl Fn(u16, u64) -> bool) -> impl Fn(u64) -> Request {
+    move |number| {
+        let node = (number % 3) as u16 + 1;
+        (node, "read", Value::Null, serves(node, number / 20))
+    }
+}
+
+#[test]
+fn a_follower_must_serve_what_other_followers_serve() {
+    assert!(cluster_fails(&[], |_| 1, reads(|node, _| node != 2)));
+    assert!(cluster_fails(&[], |_| 1, reads(|node, second| node != 2 || second > 8)));
+    assert!(!cluster_fails(&[], |_| 1, reads(|node, _| node == 1)), "both are standbys");
+    assert!(!cluster_fails(&[], |_| 0, reads(|node, _| node != 2)), "no roles are known");
+    let recovering = reads(|node, second| node != 2 || second > 9);
+    assert!(!cluster_fails(&[fault(0..1)], |_| 1, recovering));
+}
+
+#[test]
+fn only_a_few_elections_without_a_fault_explain_errors() {
+    for (term_seconds, fails) in [(2, true), (7, false)] {
+        let leader = |second: u64| (second / term_seconds % 2) as u16 + 1;
+        assert_eq!(cluster_fails(&[], leader, reads(|node, second| node == leader(second))), fails);
+    }
+}
+
+#[test]
+fn errors_that_cease_within_the_recovery_limit_belong_to_the_fault() {
+    let until = |end: u64| {
+        move |number: u64| (1, "read", Value::Null, number / 20 >= end || number % 5 < 4)
+    };
+    assert!(!cluster_fails(&[fault(0..1)], |_| 1, until(8)));
+    assert!(cluster_fails(&[fault(0..1)], |_| 1, until(14)));
+    assert!(cluster_fails(&[], |_| 1, until(8)));
+}
+
+#[test]
+fn a_refused_cas_is_an_error_if_the_register_certainly_had_its_value() {
+    let expecting = |expected: i64| {
+        move |number: u64| match number % 3 {
+            0 => (1, "write", Value::Int(1), true),
+            _ => (1, "cas", Value::from([expected, 1]), number < 100),
+        }
+    };
+    assert!(cluster_fails(&[], |_| 1, expecting(1)));
+    assert!(!cluster_fails(&[], |_| 1, expecting(2)));
 }
