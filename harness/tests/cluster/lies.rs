@@ -17,16 +17,16 @@ const CASES: &[Case] = &[
     (
         "an_honest_system_passes_every_check",
         "none",
-        &[CLOCKS, "--fsync=off"],
+        &[CLOCKS],
         0,
         &[
             "Valid    (safe)    linearizable, set-full, durability, terms",
             "faults      1 clock-jump fault on 3 nodes",
             "(3 lines read)",
             "succeeded, on n1, n2 and n3",
-            "warning: --fsync has no effect on the system liar",
         ],
     ),
+    ("an_ignored_option_is_refused", "none", &["--fsync=off"], 254, &["--fsync has no effect"]),
     ("a_lost_write_is_invalid", "loses-a-write", &[QUIET], 1, &["checks      Invalid"]),
     ("no_write_is_unknown", "never-writes", &[QUIET], 3, &["Unknown  exercised:", "not recovered"]),
     (

@@ -76,7 +76,7 @@ impl Programs {
         files(self) == files(other)
     }
 
-    /// The names of the executables and scripts that have changed since they were read.
+    /// The names of the executables, scripts and files of settings that have changed since they were read.
     pub(crate) fn changed_code(&self) -> BTreeSet<String> {
         let code = self.files.keys().filter(|it| ProgramFiles::is_code(it));
         let now = Fingerprint::content_hashes(code.cloned());

@@ -30,7 +30,15 @@ pub(super) fn for_system(suite: &mut Suite, subject: &Subject) -> Result<Vec<Ski
         };
         match reason {
             Some(reason) => skipped.push(Skipped { case: case.record.id, reason }),
-            None => suite.cases.push(case),
+            None => {
+                // `run` refuses them, and so would the command that repeats the case.
+                for option in options_without_effect(&ResolvedRun::resolve(case.spec.clone())?) {
+                    if let Some(default) = runner::run::RunSpec::default().text(option) {
+                        case.spec.set_from_text(option, &default)?;
+                    }
+                }
+                suite.cases.push(case);
+            }
         }
     }
     if let Some(first) = skipped.first().filter(|_| suite.cases.is_empty()) {

@@ -23,6 +23,9 @@ const FOLDERS_MAX: usize = 8;
 /// The extensions of the files that interpreters run.
 const SOURCE_EXTENSIONS: [&str; 13] =
     ["cjs", "class", "exs", "jar", "js", "lua", "mjs", "php", "pl", "py", "rb", "sh", "ts"];
+/// The extensions of files of settings.
+const SETTINGS_EXTENSIONS: [&str; 8] =
+    ["cfg", "conf", "env", "ini", "properties", "toml", "yaml", "yml"];
 /// The folders of the distribution's tools. Such a tool counts only where a command begins with it, because the
 /// machines of one CI system differ in them.
 const OF_DISTRIBUTION: [&str; 4] = ["/bin", "/sbin", "/usr/bin", "/usr/sbin"];
@@ -36,10 +39,11 @@ pub struct ProgramFiles {
 }
 
 impl ProgramFiles {
-    /// Whether `file` is code, which no run writes. A command may also name a file that its runs do write.
+    /// Whether `file` is code or settings, which no run writes. A command may also name a file that its runs do write.
     pub fn is_code(file: &Path) -> bool {
         let extension = file.extension().and_then(OsStr::to_str);
-        extension.is_some_and(|it| SOURCE_EXTENSIONS.contains(&it))
+        extension
+            .is_some_and(|it| SOURCE_EXTENSIONS.contains(&it) || SETTINGS_EXTENSIONS.contains(&it))
             || platform::find_program(file.as_os_str()).is_ok()
     }
 }
