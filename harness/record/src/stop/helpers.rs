@@ -60,7 +60,11 @@ fn kill_each<'a>(slots: impl Iterator<Item = &'a AtomicI32>) {
 
 fn kill_tree(pid: i32, depth: u8) {
     let mut buffer = [0; 512];
-    // The children get another parent when the process ends, so they are listed first.
+    if depth > 0 {
+        // SAFETY: passes numbers only.
+        unsafe { libc::kill(pid, libc::SIGSTOP) };
+    }
+    // The children get another parent when the process ends, so they are listed first. Being stopped, it starts no more.
     let children =
         (depth > 0).then(|| read_children(format_args!("{pid}/task/{pid}"), &mut buffer));
     // SAFETY: passes numbers only.
