@@ -343,10 +343,12 @@ impl<'a> Draw<'a> {
 
     fn is_dense(&self, rng: &mut ChaCha8Rng) -> bool {
         let Draw { plan: Plan { space, .. }, corpus, .. } = *self;
-        // The search cannot pass without the faults that its command names, and dense runs lack most kinds.
+        // The search cannot pass without the faults that its command names, and dense runs lack most kinds. The runs
+        // with even numbers are left to storms.
         let is_untried = |kind| corpus.pairs.is_untried(&Choice::Plain(kind).switch());
         let owes_fault = space.has_named_faults
-            && corpus.chains < MATURE / 4
+            && corpus.chains < MATURE / 2
+            && corpus.chains % 2 == 1
             && space.faults(self.world).into_iter().any(is_untried);
         self.can_be_dense() && !owes_fault && !rng.random_bool(BROAD_SHARE * self.maturity())
     }

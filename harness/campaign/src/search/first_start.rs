@@ -33,6 +33,7 @@ pub(super) fn add_crash(started: &mut Started, space: &Space, rng: &mut ChaCha8R
     let kind = if may_lose_power { &POWER_LOSS } else { &KILL };
     let is_possible = spec.is_simulated()
         && spec.episodes
+        && started.chain.basic.is_none()
         && kinds.contains(kind.name)
         && space.adapter_file.survives_crash_in_first_start();
     if !is_possible || !rng.random_ratio(1, EVERY) {

@@ -72,7 +72,8 @@ const CRASHES: [(&str, &str, Effect, (u8, u8)); 9] = [
 
 pub(crate) fn strike(trigger: &str, effect: Effect) -> Strike {
     let trigger = trigger.parse().unwrap();
-    Strike { trigger, effect, from: Duration::ZERO, length: Duration::ZERO, seed: 0 }
+    // From zero on, the events before the beginning of the run would count too.
+    Strike { trigger, effect, from: Duration::from_nanos(1), length: Duration::ZERO, seed: 0 }
 }
 
 /// The triggered faults of the program with this name. Each waits until [`arm`] names its index.

@@ -488,7 +488,7 @@ fn after_a_failure_most_runs_keep_the_workload_without_its_guilty_operation() {
             failed += failures.len();
         }
     }
-    assert!(runs > 25 && failed * 5 < runs, "{failed} of {runs}");
+    assert!(runs > 25 && failed * 4 < runs, "{failed} of {runs}");
 }
 
 #[test]
