@@ -43,6 +43,7 @@ const CASES: &[Case] = &[
     ("declares-refusals", KILL, r#"client.expected = ["try again"]"#, None),
 ];
 const COMMANDS: [&str; 5] = ["run", "suite", "hunt", "merge", "confirm"];
+const REAL_RUN: &str = "real-run";
 
 pub(crate) fn tests() -> Vec<Test> {
     let mut tests = Vec::new();
@@ -54,8 +55,24 @@ pub(crate) fn tests() -> Vec<Test> {
             let is_sampled = column == [0, 1, 0, 3][row % 4];
             tests.push(if is_sampled { test } else { test.in_full_tier() });
         }
+        // Real processes are stopped by other code than simulated ones.
+        if start_script(case.0).is_some() {
+            let name = format!("claims::{}::{REAL_RUN}", case.0);
+            let test = Test::ci(&name, &[Python], move || check(case, REAL_RUN));
+            tests.push(if case.0.starts_with("fails") { test } else { test.in_full_tier() });
+        }
     }
     tests
+}
+
+/// The script without `exec` that starts the nodes of `switch`.
+fn start_script(switch: &str) -> Option<&'static str> {
+    match switch {
+        "hangs-behind-a-script" | "fails-behind-a-script" => Some(r#""$@"; exit"#),
+        "hangs-behind-a-trap" => Some(r#""$@" & trap "exit 0" TERM; wait"#),
+        "leaves-a-helper" => Some(r#"(trap "" TERM; exec sleep 999) & "$@"; exit"#),
+        _ => None,
+    }
 }
 
 fn project((switch, fault, more, _): Case) -> TestFolder {
@@ -64,13 +81,8 @@ fn project((switch, fault, more, _): Case) -> TestFolder {
     write("claims.py", include_str!("claims.py"));
     write("breakwater_client.py", include_str!("../../examples/adapter/breakwater_client.py"));
     let options = "nodes = 2, keys = 2, rate = 40, recovery-limit = '3s'";
-    let script = match switch {
-        "hangs-behind-a-script" | "fails-behind-a-script" => Some(r#""$@"; exit"#),
-        "hangs-behind-a-trap" => Some(r#""$@" & trap "exit 0" TERM; wait"#),
-        "leaves-a-helper" => Some(r#"(trap "" TERM; exec sleep 999) & "$@"; exit"#),
-        _ => None,
-    };
-    let shell = script.map(|it| format!(r#""sh", "-c", '{it}', "sh","#)).unwrap_or_default();
+    let shell =
+        start_script(switch).map(|it| format!(r#""sh", "-c", '{it}', "sh","#)).unwrap_or_default();
     let peers = "{{ peers | map(attribute='address') | join(',') }}";
     write(
         "adapter.toml",
@@ -98,13 +110,15 @@ fn check(case @ (_, fault, _, noticed_by): Case, command: &str) {
     let call = |line: &str| dir.run(&Vec::from_iter(line.split(' ')));
     let suite = "suite ci.toml --seed=1 --jobs=1 --explain-budget=0s";
     let single = || {
-        let line =
-            "run --adapter=adapter.toml --world=simulated --time-limit=4s --faults=none --seed=1";
+        let world = if command == REAL_RUN { "real" } else { "simulated" };
+        let line = format!(
+            "run --adapter=adapter.toml --world={world} --time-limit=4s --faults=none --seed=1"
+        );
         let step = format!("--step=3s for 300ms: {fault}");
         dir.run(&Vec::from_iter(line.split(' ').chain([step.as_str()])))
     };
     let ended = match command {
-        "run" => single(),
+        "run" | REAL_RUN => single(),
         "suite" => call(suite),
         "hunt" => call(&format!(
             "hunt --adapter=adapter.toml --world=simulated --seed=1 --jobs=1 --budget=30s \
@@ -122,7 +136,7 @@ fn check(case @ (_, fault, _, noticed_by): Case, command: &str) {
     };
     let Some(check) = noticed_by else { return ended.assert_code(0) };
     assert!(matches!(ended.status.code(), Some(1..=3 | 125)), "{}", ended.said());
-    if command == "run" {
+    if command.ends_with("run") {
         let lines = ["Invalid", "Unknown"].map(|verdict| format!("{verdict}  {check}"));
         assert!(lines.iter().any(|it| ended.stdout.contains(it)), "{}", ended.stdout);
     }

@@ -19,7 +19,8 @@ pub(crate) fn tests() -> Vec<Test> {
             stale_reads_and_lost_writes,
         ),
         simulated("the_exit_of_one_node_hides_no_loss_and_no_hang", beside_an_exit),
-        simulated("a_crash_at_the_start_of_a_fifth_node_fails_a_search", a_crash_of_a_fifth_node),
+        simulated("a_crash_at_the_start_of_a_fifth_node_fails_a_search", a_crash_of_a_fifth_node)
+            .in_full_tier(),
     ]
 }
 

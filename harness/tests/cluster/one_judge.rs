@@ -16,12 +16,13 @@ pub(crate) fn tests() -> Vec<Test> {
     // The runner hides the namespaces from these tests.
     let real = |name: &str, test: fn()| Test::ci(&format!("one_judge::{name}"), &[Python], test);
     vec![
-        simulated("every_source_has_the_same_row_for_a_crash", every_source_has_the_same_row),
-        simulated("every_source_has_controls", every_source_has_controls),
+        simulated("every_source_has_the_same_row_for_a_crash", every_source_has_the_same_row)
+            .in_full_tier(),
+        simulated("every_source_has_controls", every_source_has_controls).in_full_tier(),
         simulated("a_documented_loss_is_no_crash_point", a_documented_loss).in_full_tier(),
         simulated("a_cluster_that_never_starts_fails_a_suite", a_cluster_that_never_starts),
         simulated("the_heal_of_a_disk_leaves_a_killed_node_down", a_kill_during_a_heal),
-        simulated("a_crash_in_the_first_start_is_found", a_crash_in_the_first_start),
+        simulated("a_crash_in_the_first_start_is_found", a_crash_in_the_first_start).in_full_tier(),
         simulated("a_crashed_node_gets_no_extra_time", no_extra_time),
         real("a_hang_counts_although_it_does_not_repeat", a_rare_hang),
         real("a_cluster_gets_back_the_time_that_it_waited_for_a_core", a_busy_machine),

@@ -21,7 +21,8 @@ pub(crate) fn tests() -> Vec<Test> {
             "simulated::a_crash_point_is_found_and_repeated",
             &[Simulation],
             a_crash_point_is_found_and_repeated,
-        ),
+        )
+        .in_full_tier(),
         Test::ci(
             "simulated::a_run_is_repeated_byte_for_byte",
             &[Simulation],
