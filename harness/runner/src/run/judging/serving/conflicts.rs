@@ -38,9 +38,7 @@ pub(super) fn possible(
             busy_until = busy_until.max(end);
             let (expected, written) = expected_and_written(value);
             match change.outcome() {
-                EventKind::Ok => {
-                    known = periods.get(index).zip(Some(written).filter(|_| !overlaps))
-                }
+                EventKind::Ok => known = periods.get(index).zip((!overlaps).then_some(written)),
                 EventKind::Fail => {
                     // A transfer needs the money, and the other unconditional changes need nothing.
                     let is_unconditional = *f != "transfer"
