@@ -225,8 +225,8 @@ fn stale_connections(calm: &[Calm<'_>]) -> BTreeSet<u64> {
 }
 
 /// The first error of each long outage of one node and kind of request. The node must have served that kind in its
-/// present role. After a fault or an election it may still be recovering, so it must also have served a read since, or
-/// a change.
+/// present role. After a fault or an election it may still be recovering, until it has served a read again, or a
+/// change, or until the recovery limit.
 fn outages<'a>(
     input: &Input<'_>,
     calm: &[Calm<'a>],
@@ -234,8 +234,11 @@ fn outages<'a>(
 ) -> Vec<Found<'a>> {
     let (mut offered, mut recovered) = (BTreeSet::new(), BTreeSet::new());
     let mut open = BTreeMap::<_, Vec<&TimedOperation<'_>>>::new();
-    let mut all = Vec::new();
+    let (mut all, mut calm_since) = (Vec::new(), BTreeMap::new());
     for &Calm { operation, period, upheavals, leads } in calm {
+        let time = operation.invocation.time;
+        let is_overdue = time.saturating_sub(*calm_since.entry(upheavals).or_insert(time))
+            > input.facts.recovery_limit;
         let (node, f) = (operation.node(), &operation.invocation.f);
         let is_read = (input.is_read)(operation.invocation);
         let (offer, recovery) = ((node, leads, f, is_read), (upheavals, node, is_read));
@@ -244,7 +247,7 @@ fn outages<'a>(
             recovered.insert(recovery);
             all.extend(open.remove(&(period, offer)));
         } else if offered.contains(&offer)
-            && recovered.contains(&recovery)
+            && (is_overdue || recovered.contains(&recovery))
             && is_unexplained(operation)
             // Such a request may wait for another client, as for a lock.
             && (is_prompt(operation) || !continues_session(f))

@@ -14,7 +14,7 @@ use crate::node_journal::Change;
 pub(in crate::run) const AFTERMATH_MIN: u64 = 2 * SECOND;
 /// Time before and after a change of roles in which it explains errors.
 const ELECTION_MARGIN: u64 = SECOND;
-/// Maximum number of elections before the first fault of a simulated run that explain errors.
+/// Maximum number of elections between two faults of a simulated run that explain errors.
 const ELECTIONS_MAX: usize = 3;
 /// Time before and after a slow answer in which it explains errors.
 const OVERLOAD_MARGIN: u64 = SECOND / 10;
@@ -43,13 +43,8 @@ pub(super) fn operations<'a>(
     let mut disturbances = Vec::from_iter(outages(input).map(|it| {
         it.start..it.end.saturating_add(it.end.saturating_sub(it.start).max(AFTERMATH_MIN))
     }));
-    // In virtual time no busy machine causes elections, so a cluster that keeps electing is unstable.
-    let first_fault = disturbances.iter().map(|it| it.start).min().unwrap_or(u64::MAX);
-    let unprovoked = roles.claims.values().flat_map(|all| &all[1..]);
-    let is_unstable = input.is_simulated
-        && unprovoked.filter(|(time, leads)| *leads && *time < first_fault).count() > ELECTIONS_MAX;
-    let elections = roles.changes.iter().filter(|it| !is_unstable || it.end >= first_fault);
-    disturbances.extend(elections.cloned().map(widened(ELECTION_MARGIN)));
+    let elections = explaining_elections(input, &roles, &disturbances);
+    disturbances.extend(elections.into_iter().map(widened(ELECTION_MARGIN)));
     let mut upheavals = Vec::from_iter(disturbances.iter().map(|it| it.start));
     upheavals.sort_unstable();
     disturbances.extend(overloads(operations).map(widened(OVERLOAD_MARGIN)));
@@ -70,6 +65,24 @@ pub(super) fn operations<'a>(
         is_calm.then_some(Calm { operation, period, upheavals, leads })
     };
     operations.iter().filter_map(calm).collect()
+}
+
+/// The changes of roles that explain errors. In virtual time no busy machine causes elections, so a cluster that keeps
+/// electing between two `faults` is unstable.
+fn explaining_elections(
+    input: &Input<'_>,
+    roles: &Roles,
+    faults: &[Range<u64>],
+) -> Vec<Range<u64>> {
+    let stretch = |time: u64| {
+        let is_free = input.is_simulated && !faults.iter().any(|it| it.contains(&time));
+        is_free.then(|| faults.iter().filter(|it| it.start < time).count())
+    };
+    let wins = roles.claims.values().flat_map(|all| &all[1..]).filter(|(_, leads)| *leads);
+    let mut counts = BTreeMap::<usize, usize>::new();
+    wins.filter_map(|(time, _)| stretch(*time)).for_each(|it| *counts.entry(it).or_default() += 1);
+    let is_unstable = |time| stretch(time).and_then(|it| counts.get(&it)) > Some(&ELECTIONS_MAX);
+    roles.changes.iter().filter(|it| !is_unstable(it.end)).cloned().collect()
 }
 
 /// The times of the faults, and those in which a node had exited. The check `crash` judges an exit.

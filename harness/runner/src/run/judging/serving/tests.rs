@@ -260,10 +260,20 @@ fn a_follower_must_serve_what_other_followers_serve() {
 }
 
 #[test]
+fn a_node_must_serve_again_within_the_recovery_limit() {
+    let back_at = |end: u64| reads(move |node, second| node != 2 || !(1..end).contains(&second));
+    assert!(cluster_fails(&[fault(1..2)], |_| 1, back_at(19)));
+    assert!(!cluster_fails(&[fault(1..2)], |_| 1, back_at(13)));
+}
+
+#[test]
 fn only_a_few_elections_without_a_fault_explain_errors() {
     for (term_seconds, fails) in [(2, true), (7, false)] {
         let leader = |second: u64| (second / term_seconds % 2) as u16 + 1;
-        assert_eq!(cluster_fails(&[], leader, reads(|node, second| node == leader(second))), fails);
+        for faults in [&[][..], &[fault(0..1)]] {
+            let requests = reads(|node, second| node == leader(second));
+            assert_eq!(cluster_fails(faults, leader, requests), fails, "{term_seconds} {faults:?}");
+        }
     }
 }
 
