@@ -5,10 +5,11 @@ use platform::output;
 use report::exit_code::Tally;
 use runner::run::prepare::fit::{note_omitted_faults, omitted_faults};
 use runner::run::prepare::resolved::ResolvedRun;
-use runner::run::prepare::warnings::{options_without_effect, unread_replicas, warning};
+use runner::run::prepare::warnings::{
+    options_without_effect, refuse_ignored_options, unread_replicas, warning,
+};
 use runner::run::start;
 use runner::run::{RunSpec, simulation};
-use runner::usage::BadUsage;
 
 /// Executes one run, or several. Must be called while the process has one thread.
 pub fn run(spec: RunSpec) -> anyhow::Result<Tally> {
@@ -17,14 +18,9 @@ pub fn run(spec: RunSpec) -> anyhow::Result<Tally> {
         return start::run_inside(run);
     }
     note_omitted_faults(&omitted_faults(&run.adapter_file(), &run.spec.faults));
+    refuse_ignored_options(&run.spec, &run.adapter_file())?;
     for option in options_without_effect(&run) {
-        let text = warning(&run, option);
-        // A scenario may have been written for another system.
-        if run.spec.scenario.is_none() {
-            let hint = "hint: leave it out, or use it in a template of the adapter file";
-            return Err(BadUsage(format!("{text}\n{hint}")).into());
-        }
-        output::note(&format!("warning: {text}"));
+        output::note(&format!("warning: {}", warning(&run, option)));
     }
     if let Some(sentence) = unread_replicas(&run) {
         output::note(&format!("warning: {sentence}"));

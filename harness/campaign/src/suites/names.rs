@@ -10,6 +10,7 @@ use nemesis::fault::{fault_kind, parse_faults, split_faults};
 use nemesis::spec::FaultSpec;
 use runner::run::RunSpec;
 use runner::run::prepare::subject::Subject;
+use runner::run::prepare::warnings::refuse_ignored_options;
 use runner::usage::{BadUsage, check_bug, unknown_name_error};
 use systems::{Adapter, MISSING_SYSTEMS, SYSTEMS, Settings};
 use workloads::registry::WORKLOADS;
@@ -33,6 +34,11 @@ pub(super) fn check(suite: &Suite, target: Option<&Subject>, out: &Path) -> Resu
             .map(Arc::as_ref)
             .collect();
         let checked = check_common(spec).and_then(|()| check_described(spec, &adapter_files));
+        // With `--adapter`, such a case is left out and counts as untested.
+        let checked = checked.and_then(|()| match own.as_deref().filter(|_| target.is_none()) {
+            Some(adapter_file) => refuse_ignored_options(spec, adapter_file),
+            None => Ok(()),
+        });
         checked.map_err(|BadUsage(reason)| {
             BadUsage(format!("the case {}: {reason}", case.record.id))
         })?;
@@ -125,5 +131,9 @@ mod tests {
             let BadUsage(message) = refused.unwrap_err();
             assert!(message.starts_with("the case ") && message.contains(name), "{message}");
         }
+        assert!(checked("set", "kill", "adapter = 'mine.toml', fsync = 'off'").is_ok());
+        let suite = load(folder.path().join("try.toml").to_str().unwrap()).unwrap();
+        let BadUsage(message) = check(&suite, None, folder.path()).unwrap_err();
+        assert!(message.contains("--fsync has no effect"), "{message}");
     }
 }

@@ -59,7 +59,7 @@ fn reason_to_skip(case: &Case, is_built_in: bool) -> Result<Option<String>, BadU
     if let Some(reason) = refusal_reason(&case.spec) {
         return Ok(Some(reason));
     }
-    // The options of its variant are the purpose of a case.
+    // The options of its variant are the purpose of a built-in case.
     let is_of_variant = |option: &&str| {
         case.record.variant.split([' ', '=']).any(|word| word.strip_prefix("--") == Some(option))
     };
@@ -74,7 +74,7 @@ fn reason_to_skip(case: &Case, is_built_in: bool) -> Result<Option<String>, BadU
     }
     Ok(options_without_effect(&run)
         .into_iter()
-        .find(is_of_variant)
+        .find(|option| !is_built_in || is_of_variant(option))
         .map(|option| warning(&run, option)))
 }
 

@@ -510,6 +510,7 @@ impl Adapter {
     pub fn uses_option(&self, option: &str) -> bool {
         let variable = if option == "setup" { option.into() } else { format!("options.{option}") };
         self.uses_variable(&variable)
+            || option != "setup" && self.facts.variables.contains("options")
     }
 
     /// Whether a template names this variable, or a part of it.

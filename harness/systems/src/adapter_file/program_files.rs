@@ -24,8 +24,8 @@ const FOLDERS_MAX: usize = 8;
 const SOURCE_EXTENSIONS: [&str; 13] =
     ["cjs", "class", "exs", "jar", "js", "lua", "mjs", "php", "pl", "py", "rb", "sh", "ts"];
 /// The extensions of files of settings.
-const SETTINGS_EXTENSIONS: [&str; 8] =
-    ["cfg", "conf", "env", "ini", "properties", "toml", "yaml", "yml"];
+const SETTINGS_EXTENSIONS: [&str; 9] =
+    ["cfg", "conf", "env", "ini", "json", "properties", "toml", "yaml", "yml"];
 /// The folders of the distribution's tools. Such a tool counts only where a command begins with it, because the
 /// machines of one CI system differ in them.
 const OF_DISTRIBUTION: [&str; 4] = ["/bin", "/sbin", "/usr/bin", "/usr/sbin"];

@@ -3,6 +3,8 @@
 use systems::Adapter;
 
 use super::resolved::ResolvedRun;
+use crate::run::RunSpec;
+use crate::usage::BadUsage;
 
 /// Options that reach the nodes through the templates of an adapter file only.
 const OF_TEMPLATES: [&str; 6] = ["storage", "fsync", "shards", "snapshot_entries", "setup", "bug"];
@@ -17,10 +19,26 @@ pub(in crate::run) fn ignored(adapter_file: &Adapter) -> Vec<&'static str> {
 
 /// The long names of the options that differ from their defaults, and that the system ignores.
 pub fn options_without_effect(run: &ResolvedRun) -> Vec<&'static str> {
-    let ignored = ignored(&run.adapter_file());
-    let mut changed = run.spec.changed_options();
+    changed_and_ignored(&run.spec, &run.adapter_file())
+}
+
+fn changed_and_ignored(spec: &RunSpec, adapter_file: &Adapter) -> Vec<&'static str> {
+    let ignored = ignored(adapter_file);
+    let mut changed = spec.changed_options();
     changed.retain(|name| ignored.contains(&name.replace('-', "_").as_str()));
     changed
+}
+
+/// Refuses an option that the system ignores, unless it may come from a scenario that was written for another system.
+pub fn refuse_ignored_options(spec: &RunSpec, adapter_file: &Adapter) -> Result<(), BadUsage> {
+    match changed_and_ignored(spec, adapter_file).first().filter(|_| spec.scenario.is_none()) {
+        None => Ok(()),
+        Some(option) => Err(BadUsage(format!(
+            "--{option} has no effect on the system {}\n\
+             hint: leave it out, or use it in a template of the adapter file",
+            adapter_file.name()
+        ))),
+    }
 }
 
 /// The warning about an option that has no effect.
@@ -42,7 +60,6 @@ mod tests {
     use clap::Parser;
 
     use super::*;
-    use crate::run::RunSpec;
 
     #[test]
     fn a_set_with_late_elements_needs_a_client_on_each_node() {
