@@ -31,11 +31,15 @@ impl FirstReads {
         self.deadline = self.deadline.min(deadline);
     }
 
+    /// Gives up once the deadline has passed, and returns the keys that could not be read. They must not be written
+    /// again, because the nodes may have lost them.
+    pub(super) fn abandon_keys(&mut self, now: Duration) -> Vec<Value> {
+        let count = if now >= self.deadline { self.missing.len() } else { 0 };
+        self.missing.drain(..count).map(|read| key_of(&read)).collect()
+    }
+
     /// The next operation of a worker; none if it may write again.
-    pub(super) fn next(&mut self, now: Duration) -> Option<Invocation> {
-        if now >= self.deadline {
-            self.missing.clear();
-        }
+    pub(super) fn next(&mut self) -> Option<Invocation> {
         let read = self.missing.front()?.clone();
         self.missing.rotate_left(1);
         Some(read)
@@ -56,9 +60,12 @@ impl FirstReads {
         let read = self.open.remove(&slot).filter(|_| completion.kind == EventKind::Ok)?;
         self.missing.retain(|missing| *missing != read);
         self.deadline = now + SERVICE_TIMEOUT;
-        let key = read.key.as_ref().or(read.value.get("prefix")).unwrap_or(&read.value[0][1]);
-        is_empty(&completion.value).then(|| key.clone())
+        is_empty(&completion.value).then(|| key_of(&read))
     }
+}
+
+fn key_of(read: &Invocation) -> Value {
+    read.key.as_ref().or(read.value.get("prefix")).unwrap_or(&read.value[0][1]).clone()
 }
 
 /// Whether the result of a read, the steps of a transaction or the pages of a scan have no data.
@@ -104,7 +111,8 @@ mod tests {
     }
 
     fn begin(reads: &mut FirstReads, slot: usize, now: Duration) -> Option<Invocation> {
-        reads.next(now).inspect(|read| reads.record_invocation(slot, read))
+        assert_eq!(reads.abandon_keys(now), []);
+        reads.next().inspect(|read| reads.record_invocation(slot, read))
     }
 
     #[test]
@@ -130,6 +138,7 @@ mod tests {
         begin(&mut reads, 0, Duration::ZERO);
         reads.record_completion(0, &ended("ok", "1"), Duration::ZERO);
         assert_eq!(begin(&mut reads, 0, SERVICE_TIMEOUT / 2), Some(read(2)));
+        assert_eq!(reads.abandon_keys(SERVICE_TIMEOUT), [Value::from(2)]);
         assert_eq!(begin(&mut reads, 1, SERVICE_TIMEOUT), None);
     }
 }

@@ -628,7 +628,8 @@ impl Scheduler {
         } = &mut self.sources[state.source];
         read_only_exception.set(now >= self.writes_from);
         state.latest = now;
-        let first_read = first_reads.next(now);
+        first_reads.abandon_keys(now).iter().for_each(|key| generator.retire_key(key));
+        let first_read = first_reads.next();
         let is_first_read = first_read.is_some();
         let invocation = first_read
             .or_else(|| missed_writes.as_mut()?.next(state.node))
