@@ -26,3 +26,9 @@ pub fn is_assertion_pipe(path: &std::path::Path) -> bool {
     path.extension() == Some("sdk".as_ref())
         && path.parent().is_some_and(|folder| folder.ends_with("dev/.breakwater/channels"))
 }
+
+/// The exit status of a node whose start `script` and whose `servers` have ended after SIGTERM: the first that is neither
+/// 0 nor death by that signal, or else that of the script.
+pub fn status_of_stop(script: i32, mut servers: impl Iterator<Item = i32>) -> i32 {
+    servers.find(|status| ![0, 128 + libc::SIGTERM].contains(status)).unwrap_or(script)
+}

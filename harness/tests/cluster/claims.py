@@ -104,7 +104,7 @@ def run_node(number: int, data: str, peers: list[str]) -> None:
     if SWITCH == "drains":
         Server.daemon_threads = False
         signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
-    if SWITCH in ("fails-at-sigterm", "fails-behind-a-script"):
+    if SWITCH.startswith(("fails-at-sigterm", "fails-behind")):
         signal.signal(signal.SIGTERM, lambda *_: os._exit(3))
     if not node.leads:
         threading.Thread(target=node.follow, daemon=True).start()

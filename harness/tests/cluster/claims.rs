@@ -30,6 +30,7 @@ const CASES: &[Case] = &[
     ("hangs-behind-a-script", "restart n1", "", Some("crash")),
     ("hangs-behind-a-trap", "restart n1", "", Some("crash")),
     ("fails-behind-a-script", "restart n1", "", Some("crash")),
+    ("fails-behind-a-trap", "restart n1", "", Some("crash")),
     ("fails-at-sigterm", "restart n1", "", Some("crash")),
     ("fails-an-assertion", KILL, "", Some("clients")),
     ("lone-servers", "pause n2", "", Some("cluster")),
@@ -56,10 +57,11 @@ pub(crate) fn tests() -> Vec<Test> {
             tests.push(if is_sampled { test } else { test.in_full_tier() });
         }
         // Real processes are stopped by other code than simulated ones.
-        if start_script(case.0).is_some() {
+        // Only recent kernels tell the status that the script with this trap discards.
+        if start_script(case.0).is_some() && case.0 != "fails-behind-a-trap" {
             let name = format!("claims::{}::{REAL_RUN}", case.0);
             let test = Test::ci(&name, &[Python], move || check(case, REAL_RUN));
-            tests.push(if case.0.starts_with("fails") { test } else { test.in_full_tier() });
+            tests.push(if case.0 == "fails-behind-a-script" { test } else { test.in_full_tier() });
         }
     }
     tests
@@ -70,6 +72,7 @@ fn start_script(switch: &str) -> Option<&'static str> {
     match switch {
         "hangs-behind-a-script" | "fails-behind-a-script" => Some(r#""$@"; exit"#),
         "hangs-behind-a-trap" => Some(r#""$@" & trap "exit 0" TERM; wait"#),
+        "fails-behind-a-trap" => Some(r#"trap : TERM; "$@"; echo stopped"#),
         "leaves-a-helper" => Some(r#"(trap "" TERM; exec sleep 999) & "$@"; exit"#),
         _ => None,
     }

@@ -116,10 +116,7 @@ impl Children {
     fn open(&self, pid: i32) -> Option<Child> {
         let Stat { ppid: parent, comm: program, .. } = stat(pid)?;
         let node = self.node_of(parent)?;
-        // SAFETY: passes numbers only.
-        let pidfd = unsafe { libc::syscall(libc::SYS_pidfd_open, pid, 0) };
-        // SAFETY: the kernel has just created it for this process.
-        let pidfd = (pidfd >= 0).then(|| unsafe { OwnedFd::from_raw_fd(pidfd as i32) })?;
+        let pidfd = open_pidfd(pid)?;
         Some(Child { node, pid, parent, pidfd, program, found: Instant::now(), is_main: false })
     }
 
@@ -136,8 +133,15 @@ fn stat(pid: i32) -> Option<Stat> {
     Process::new(pid).ok()?.stat().ok()
 }
 
+pub(super) fn open_pidfd(pid: i32) -> Option<OwnedFd> {
+    // SAFETY: passes numbers only.
+    let pidfd = unsafe { libc::syscall(libc::SYS_pidfd_open, pid, 0) };
+    // SAFETY: the kernel has just created it for this process.
+    (pidfd >= 0).then(|| unsafe { OwnedFd::from_raw_fd(pidfd as i32) })
+}
+
 /// The status as in wait(2); none for a process that is not reaped yet, and before Linux 6.15.
-fn status_after_reaping(pidfd: &OwnedFd) -> Option<i32> {
+pub(super) fn status_after_reaping(pidfd: &OwnedFd) -> Option<i32> {
     let wanted = u64::from(libc::PIDFD_INFO_EXIT);
     // SAFETY: the struct has only numbers.
     let mut info: libc::pidfd_info = unsafe { std::mem::zeroed() };

@@ -9,6 +9,7 @@ use nix::sys::signal::Signal;
 use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid};
 use parking_lot::{Mutex, MutexGuard};
 
+use super::children;
 use super::log_pipe::LogPipe;
 use super::meter::Meter;
 use super::notifications::Listener;
@@ -308,6 +309,7 @@ impl ProcessControl for NodeProcesses {
         slot.reap()?;
         if let Some(running) = &slot.running {
             let is_paused = running.paused || !tree::none_stopped(&members(running)?);
+            let mut servers = Vec::new();
             match slot.stop_signal {
                 // It may have ended meanwhile.
                 Some(signal) => {
@@ -315,8 +317,10 @@ impl ProcessControl for NodeProcesses {
                         .unwrap_or(())
                 }
                 None => {
-                    if let Some(server) = tree::server_behind(running.main, &members(running)?) {
-                        running.stub.await_server(server)?;
+                    for pid in tree::servers_behind(running.main, &members(running)?) {
+                        servers.extend(children::open_pidfd(pid));
+                        tree::innermost_pid(pid)
+                            .map_or(Ok(()), |it| running.stub.await_server(it))?;
                     }
                     self.signal(running, Signal::SIGTERM)?;
                 }
@@ -327,8 +331,12 @@ impl ProcessControl for NodeProcesses {
             }
             if running.ended_within(patience)? {
                 slot.reap()?;
+                // The stub does not see the status of a server that the script has waited for.
+                let ends = servers.iter().flat_map(children::status_after_reaping);
+                let exits = ends.filter(|it| libc::WIFEXITED(*it)).map(|it| libc::WEXITSTATUS(it));
+                slot.status = slot.status.map(|it| record::status_of_stop(it, exits));
             } else {
-                // The main process may be gone, and the stub waits for the server.
+                // The main process may be gone, and the stub waits for the servers.
                 return self.kill_running(node, &mut slot);
             }
         }

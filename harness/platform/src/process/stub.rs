@@ -166,11 +166,11 @@ impl Stub {
         self.order(&[order], format!("send signal {signal} to a whole node"))
     }
 
-    /// Lets the node outlast its main process until `server` has ended too, and take its exit status. `server` is a pid
+    /// Lets the node outlast its main process until `server` has ended too; see [`record::status_of_stop`]. `server` is a pid
     /// in the node's namespace.
     pub(crate) fn await_server(&self, server: i32) -> Result<(), PlatformError> {
         let order = [&[child::AWAIT_SERVER][..], &server.to_ne_bytes()].concat();
-        self.order(&order, "tell a node which process is its server".to_owned())
+        self.order(&order, "tell a node which process is a server".to_owned())
     }
 
     fn order(&self, order: &[u8], what: String) -> Result<(), PlatformError> {

@@ -85,10 +85,12 @@ fn is_halted(state: State) -> bool {
     matches!(state, b'T' | b't' | b'Z' | b'X')
 }
 
-/// The server that the start script `main` has started, as its pid in its own namespace: the newest of the `processes`
-/// that listen on a TCP port and whose parents do not. `None` if `main` listens itself.
-pub(crate) fn server_behind(main: i32, processes: &BTreeMap<i32, i32>) -> Option<i32> {
-    let script = Process::new(main).ok().filter(|_| processes.len() > 1)?;
+/// The servers that the start script `main` has started: those of the `processes` that listen on a TCP port, and whose
+/// parents do not. There are none if `main` listens itself.
+pub(crate) fn servers_behind(main: i32, processes: &BTreeMap<i32, i32>) -> Vec<i32> {
+    let Some(script) = Process::new(main).ok().filter(|_| processes.len() > 1) else {
+        return Vec::new();
+    };
     let sockets = script.tcp().into_iter().chain(script.tcp6()).flatten();
     let listening =
         BTreeSet::from_iter(sockets.filter(|it| it.state == TcpState::Listen).map(|it| it.inode));
@@ -99,8 +101,7 @@ pub(crate) fn server_behind(main: i32, processes: &BTreeMap<i32, i32>) -> Option
     };
     let servers = BTreeSet::from_iter(processes.keys().copied().filter(listens));
     let topmost = servers.iter().filter(|pid| !servers.contains(&processes[pid]));
-    let start = |pid: &&i32| Some(Process::new(**pid).ok()?.stat().ok()?.starttime);
-    innermost_pid(*topmost.max_by_key(start).filter(|_| !servers.contains(&main))?)
+    topmost.copied().filter(|_| !servers.contains(&main)).collect()
 }
 
 /// The pid of a process in its innermost pid namespace.

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use crate::WorldError;
 use crate::enclosure::node_machine::NodeMachine;
 use crate::ptrace::tracee::Tracee;
-use crate::tracer::tables::{Id, Next, Process, Server, State, Wait};
+use crate::tracer::tables::{Id, Next, Process, State, Wait};
 use crate::tracer::world::World;
 
 /// Maximum number of distinct child deaths by signal that are kept for a node.
@@ -181,16 +181,14 @@ impl World {
         self.record_event(process.node, &format!("process {} ended: {status}", process.inside))?;
         if let Some(child) = process.last_signal.as_ref().filter(|last| status == 128 + last.signal)
             && let Some(node) = self.nodes.get_mut(&process.node)
-            && (node.main != Some(id) || node.server == Server::Stopping(id))
+            && (node.main != Some(id) || node.stop.of_script.is_some())
             && node.signalled_children.len() < SIGNALLED_CHILDREN_MAX
             && !node.signalled_children.contains(child)
         {
             node.signalled_children.push(child.clone());
         }
-        if let Some(node) = self.nodes.get_mut(&process.node)
-            && node.server == Server::Stopping(id)
-        {
-            node.server = Server::Ended { status };
+        if let Some(node) = self.nodes.get_mut(&process.node) {
+            node.stop.servers.entry(id).and_modify(|it| *it = Some(status));
         }
         if self.nodes.get(&process.node).is_some_and(|node| node.main == Some(id)) {
             self.end_main_process(process.node, status)?;
@@ -211,19 +209,20 @@ impl World {
         Ok(())
     }
 
-    /// Ends a node whose main process has ended. If its server is still stopping, that takes the place of the script.
-    fn end_main_process(&mut self, number: u16, status: i32) -> Result<(), WorldError> {
+    /// Ends a node whose main process has ended. If a server is still stopping, that takes the place of the script.
+    fn end_main_process(&mut self, number: u16, mut status: i32) -> Result<(), WorldError> {
         let Some(node) = self.nodes.get_mut(&number) else { return Ok(()) };
-        node.status = Some(match node.server {
-            Server::Stopping(server) if status != 128 + libc::SIGKILL => {
-                node.main = Some(server);
+        if status != 128 + libc::SIGKILL {
+            let of_script = *node.stop.of_script.get_or_insert(status);
+            node.main = node.stop.servers.iter().find(|it| it.1.is_none()).map(|it| *it.0);
+            if node.main.is_some() {
                 return Ok(());
             }
-            // The script has died of the signal, and so has not seen how its server ended.
-            Server::Ended { status: of_server } if status == 128 + libc::SIGTERM => of_server,
-            _ => status,
-        });
+            status =
+                record::status_of_stop(of_script, node.stop.servers.values().flatten().copied());
+        }
         node.main = None;
+        node.status = Some(status);
         node.ended_at = self.clock.now;
         self.kill_node(number)
     }

@@ -13,7 +13,7 @@ use crate::events::Kind;
 use crate::faults::triggered_faults::Occurrence;
 use crate::ptrace::start::Program;
 use crate::requests::{ANSWER_MAX, DiskRequest, NodeState, Request};
-use crate::tracer::tables::{Id, Next, Server, Wait};
+use crate::tracer::tables::{Id, Next, Wait};
 use crate::tracer::world::{Action, Trouble, World};
 
 /// Maximum number of probe packets in one request.
@@ -100,9 +100,8 @@ impl World {
                 let servers = Vec::from_iter(servers);
                 if let Some(node) = self.nodes.get_mut(&node)
                     && node.main.is_some_and(|main| !servers.contains(&main))
-                    && let Some(newest) = servers.last()
                 {
-                    node.server = Server::Stopping(*newest);
+                    node.stop.servers.extend(servers.into_iter().map(|id| (id, None)));
                 }
                 for process in own.map(|(id, _)| *id).collect::<Vec<Id>>() {
                     self.send_signal(process, SIGTERM);

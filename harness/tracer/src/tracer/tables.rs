@@ -144,7 +144,7 @@ fn owned(descriptor: libc::c_long) -> io::Result<OwnedFd> {
 pub(crate) struct Node {
     /// The main process, if it runs.
     pub(crate) main: Option<Id>,
-    pub(crate) server: Server,
+    pub(crate) stop: Stop,
     /// Exit status of the last main process.
     pub(crate) status: Option<i32>,
     /// The time of the world at which the last main process ended.
@@ -158,13 +158,11 @@ pub(crate) struct Node {
     pub(crate) random: ChaCha8Rng,
 }
 
-/// During a stop by SIGTERM, the process that serves behind a start script without `exec`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Server {
-    /// The main process is the server, or no stop was requested.
-    Main,
-    Stopping(Id),
-    Ended {
-        status: i32,
-    },
+/// What a stop by SIGTERM awaits if the main process is a start script without `exec`.
+#[derive(Debug, Default)]
+pub(crate) struct Stop {
+    /// The processes that listen, each with its exit status once it has ended.
+    pub(crate) servers: BTreeMap<Id, Option<i32>>,
+    /// The exit status of the script, once a server has taken its place as the main process.
+    pub(crate) of_script: Option<i32>,
 }

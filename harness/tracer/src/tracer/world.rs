@@ -48,7 +48,7 @@ use crate::scheduler::timers::Timers;
 use crate::tracer::files::{Files, key};
 use crate::tracer::log_pipe::{LogLengths, LogPipe};
 use crate::tracer::relay::Relay;
-use crate::tracer::tables::{Id, Next, Node, Process, Server, State, Wait};
+use crate::tracer::tables::{Id, Next, Node, Process, State, Stop, Wait};
 use crate::{Branch, Ended, Outcome, PrepareTmp, Setup, WorldError, WorldOptions};
 
 /// The status of a world in which a node spins: its first program is killed.
@@ -453,7 +453,7 @@ impl World {
         let node = self.nodes.entry(node).or_insert_with(|| Node {
             ended_at: 0,
             main: None,
-            server: Server::Main,
+            stop: Stop::default(),
             status: None,
             is_paused: false,
             signalled_children: Vec::new(),
@@ -461,7 +461,7 @@ impl World {
             random: random(),
         });
         node.main = Some(process);
-        node.server = Server::Main;
+        node.stop = Stop::default();
         node.status = None;
         node.is_paused = false;
         node.crashes.clear();

@@ -287,6 +287,9 @@ fn signal_all(isolation: Isolation, signal: i32) -> i32 {
 /// The order to wait for the process whose pid follows. Each other order is a signal.
 pub(super) const AWAIT_SERVER: u8 = u8::MAX;
 
+/// Maximum number of processes that the stub waits for beside the main one.
+const SERVERS_MAX: usize = 16;
+
 /// A process on whose end the node's end depends.
 #[derive(Clone, Copy)]
 struct Watched {
@@ -300,18 +303,24 @@ fn serve(isolation: Isolation, main: i32) -> ! {
     const SERVER_POLL_MILLIS: i32 = 20;
     let poll_in = |fd| libc::pollfd { fd, events: libc::POLLIN, revents: 0 };
     let mut fds = [poll_in(ORDERS), poll_in(SIGNAL_FD)];
-    // The main process, and the server. They differ only during a stop behind a start script.
-    let mut watched = [Watched { pid: main, status: None }; 2];
+    // The main process, and during a stop the servers that it has started.
+    let mut watched = [Watched { pid: main, status: None }; 1 + SERVERS_MAX];
+    let mut count = 1;
     loop {
         reap(main, &mut watched);
-        let [script, server] = watched;
-        match (script.status, server.status) {
-            (Some(status), _) if status == 128 + libc::SIGKILL => end(isolation, main, status),
-            (Some(_), Some(status)) => end(isolation, main, status),
-            (Some(status), None) if !exists(server.pid) => end(isolation, main, status),
-            _ => {}
+        let servers = || watched.iter().take(count).skip(1);
+        if let Some(status) = watched[0].status {
+            if status == 128 + libc::SIGKILL {
+                end(isolation, main, status);
+            } else if servers().all(|it| it.status.is_some() || !exists(it.pid)) {
+                end(
+                    isolation,
+                    main,
+                    record::status_of_stop(status, servers().flat_map(|it| it.status)),
+                );
+            }
         }
-        let timeout = if script.status.is_some() { SERVER_POLL_MILLIS } else { -1 };
+        let timeout = if watched[0].status.is_some() { SERVER_POLL_MILLIS } else { -1 };
         // SAFETY: pointer and length describe `fds`.
         let ready = unsafe { libc::poll(fds.as_mut_ptr(), 2, timeout) };
         if ready <= 0 {
@@ -325,9 +334,13 @@ fn serve(isolation: Isolation, main: i32) -> ! {
         // SAFETY: room for one byte is what is passed.
         match unsafe { libc::read(ORDERS, (&raw mut order).cast(), 1) } {
             1 if order == AWAIT_SERVER => {
-                let pid = &raw mut watched[1].pid;
+                let mut pid = 0_i32;
                 // SAFETY: pointer and length describe the pid, which was written together with the order.
-                unsafe { libc::read(ORDERS, pid.cast(), size_of::<i32>()) };
+                unsafe { libc::read(ORDERS, (&raw mut pid).cast(), size_of::<i32>()) };
+                if let Some(free) = watched.get_mut(count) {
+                    *free = Watched { pid, status: None };
+                    count += 1;
+                }
                 answer(ANSWERS, SIGNALLED, 0);
             }
             1 => answer(ANSWERS, SIGNALLED, signal_all(isolation, i32::from(order))),
