@@ -30,6 +30,7 @@ use crate::executor::controls::{self, Control, faults_of};
 use crate::executor::folder::RUNS;
 use crate::executor::jobs::{EndedJob, Job, JobLimits, execute, expected_duration};
 use crate::executor::pool::through_scenario;
+use crate::executor::programs::Programs;
 use crate::explain::confirmation::{Confirmation, RunOrigin};
 use crate::explain::oracle::{Oracle, OracleAnswer};
 use crate::explain::seeds::ask_about_steps;
@@ -76,6 +77,8 @@ struct Confirmer<'a> {
 
 pub fn confirm(runs: &ChildRuns, question: &Question<'_>) -> anyhow::Result<Confirmed> {
     let Question { spec, subject, finding, folder, jobs, .. } = question;
+    let programs = Programs::of(subject, spec.programs.as_deref(), spec.upgrade_to.as_deref());
+    output::note(&format!("programs: digest {}", programs.digest()));
     let acted = (1..).zip(&spec.steps).filter(|(number, _)| !finding.idle_steps.contains(number));
     let kinds = Vec::from_iter(acted.map(|(_, step)| step.kind()));
     let seed = spec.seed.unwrap_or_default();
@@ -140,6 +143,9 @@ pub fn confirm(runs: &ChildRuns, question: &Question<'_>) -> anyhow::Result<Conf
     let mut result = confirmer.into_inner().result;
     if result.account.tally().exit() == Exit::Valid {
         run_controls(runs, question, &mut result)?;
+    }
+    if let Some(file) = programs.changed_code().first() {
+        result.account.doubt = Some(format!("{file} changed during the runs"));
     }
     Ok(result)
 }

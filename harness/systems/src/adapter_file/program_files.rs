@@ -42,8 +42,8 @@ impl ProgramFiles {
     /// Whether `file` is code or settings, which no run writes. A command may also name a file that its runs do write.
     pub fn is_code(file: &Path) -> bool {
         let extension = file.extension().and_then(OsStr::to_str);
-        extension
-            .is_some_and(|it| SOURCE_EXTENSIONS.contains(&it) || SETTINGS_EXTENSIONS.contains(&it))
+        extension.is_some_and(|it| SOURCE_EXTENSIONS.contains(&it))
+            || is_settings(file)
             || platform::find_program(file.as_os_str()).is_ok()
     }
 }
@@ -146,15 +146,19 @@ impl Adapter {
         for path in named.iter().filter(|path| is_inside(path) || is_folder_nearby(path)) {
             match path.parent().zip(path.extension()) {
                 _ if path.is_dir() => folders.insert((path, None)),
-                Some((folder, extension)) => folders.insert((folder, Some(extension))),
-                None => continue,
+                Some((folder, extension)) if !is_settings(path) => {
+                    folders.insert((folder, Some(extension)))
+                }
+                _ => continue,
             };
         }
         let below = folders.into_iter().flat_map(|(folder, extension)| {
             let files = files_below(folder, is_output).into_iter();
             files.filter(move |file| extension.is_none_or(|it| file.extension() == Some(it)))
         });
-        let outside = named.iter().filter(|path| !is_inside(path) && script_text(path).is_some());
+        let outside = named
+            .iter()
+            .filter(|path| !is_inside(path) && !is_settings(path) && script_text(path).is_some());
         let beside = outside.filter_map(|it| it.parent().zip(it.extension())).flat_map(
             |(folder, extension)| {
                 let files = folder.read_dir().into_iter().flatten().flatten().take(ENTRIES_MAX);
@@ -165,6 +169,11 @@ impl Adapter {
         );
         below.chain(beside).chain(named.iter().cloned()).collect()
     }
+}
+
+/// Such a file names the files that it includes, so its neighbours need not count.
+fn is_settings(file: &Path) -> bool {
+    file.extension().and_then(OsStr::to_str).is_some_and(|it| SETTINGS_EXTENSIONS.contains(&it))
 }
 
 /// The text of a small file of the user. The tools and settings of the machine are no such files.

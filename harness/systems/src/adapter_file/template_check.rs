@@ -16,6 +16,8 @@ use crate::{FsyncMode, NodeContext, ReadMode, Settings, StorageMode, SystemOptio
 const OF_RUNS: [&str; 5] = ["protocol", "setup", "find", "in_programs", "options.bug"];
 /// Variables that an adapter file with services has.
 const OF_SERVICES: [&str; 3] = ["services", "service", "index"];
+/// Variables that tell one running node from another.
+const OF_NODES: [&str; 5] = ["node", "number", "ip", "port", "address"];
 /// Variables that single sections add to those of a run and a node.
 const OF_SECTIONS: [&str; 6] = ["protocol", "setup", "leader", "target", "nodes", "version"];
 
@@ -95,7 +97,7 @@ pub(super) fn check(adapter: &Adapter) -> Result<Named, Mistake> {
     checker.command(&machine, "version.needs", &adapter.version.needs)?;
     checker.command(&machine, "version.command", &adapter.version.command)?;
     checker.live_command(&running, "version.running", &adapter.version.running)?;
-    checker.live_command(&running, "replica.digest", &adapter.replica.digest)?;
+    checker.digest(&running, &adapter.replica.digest)?;
     checker.live_command(&cluster, "cluster.init", &adapter.cluster.init)?;
     checker.live_command(&cluster, "cluster.after-heal", &adapter.cluster.after_heal)?;
     for (name, command) in adapter.operators.commands() {
@@ -225,6 +227,20 @@ impl Checker {
             ));
         }
         self.command(scope, &format!("{field}[0].args"), words)
+    }
+
+    /// A command that picks its node from `peers` alone would compare one replica with itself.
+    fn digest(&mut self, scope: &Scope<'_>, words: &[Argument]) -> Checked {
+        const FIELD: &str = "replica.digest";
+        let earlier = std::mem::take(&mut self.named);
+        let can_render = self.live_command(scope, FIELD, words)?;
+        let names = Vec::from_iter(self.named.iter().flat_map(|path| path.split('.').next()));
+        let is_of_node = |name: &&str| OF_NODES.contains(name) || self.own.contains(*name);
+        if names.contains(&"peers") && !names.iter().any(is_of_node) {
+            return Err(Mistake::new(FIELD, "it is the same for all nodes; use {{ address }}"));
+        }
+        self.named.extend(earlier);
+        Ok(can_render)
     }
 
     /// Checks the names in all branches, and renders the command as a first start would.

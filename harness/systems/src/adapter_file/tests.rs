@@ -210,6 +210,16 @@ fn a_changed_setting_must_be_used() {
 }
 
 #[test]
+fn a_digest_that_always_asks_the_same_node_is_refused() {
+    let file = |word: &str| {
+        let start = "format = 2\nworkloads = ['register']\nnode.start = ['true']";
+        format!("{start}\nclient.run = ['true']\nreplica.digest = ['echo', '{word}']")
+    };
+    refused(&file("{{ peers[0].address }}"), &["replica.digest", "same for all nodes"]);
+    assert!(Trial::read(file("{{ peers[number - 1].address }}")).is_ok());
+}
+
+#[test]
 fn a_pattern_that_would_declare_every_error_is_refused() {
     let file = |pattern: &str| {
         let start = "format = 2\nworkloads = ['register']\nnode.start = ['true']";

@@ -4,6 +4,7 @@ use systems::Adapter;
 
 use super::resolved::ResolvedRun;
 use crate::run::RunSpec;
+use crate::scenario::Scenario;
 use crate::usage::BadUsage;
 
 /// Options that reach the nodes through the templates of an adapter file only.
@@ -29,9 +30,13 @@ fn changed_and_ignored(spec: &RunSpec, adapter_file: &Adapter) -> Vec<&'static s
     changed
 }
 
-/// Refuses an option that the system ignores, unless it may come from a scenario that was written for another system.
+/// Refuses an option that the system ignores, unless it comes from a scenario, which may be that of another system.
 pub fn refuse_ignored_options(spec: &RunSpec, adapter_file: &Adapter) -> Result<(), BadUsage> {
-    match changed_and_ignored(spec, adapter_file).first().filter(|_| spec.scenario.is_none()) {
+    let is_of_scenario = |option: &str| {
+        let scenario = spec.scenario.as_deref().and_then(|it| Scenario::read(it).ok());
+        scenario.is_some_and(|it| it.options.get(option).is_some())
+    };
+    match changed_and_ignored(spec, adapter_file).into_iter().find(|it| !is_of_scenario(it)) {
         None => Ok(()),
         Some(option) => Err(BadUsage(format!(
             "--{option} has no effect on the system {}\n\
