@@ -18,7 +18,9 @@ pub fn run(spec: RunSpec) -> anyhow::Result<Tally> {
         return start::run_inside(run);
     }
     note_omitted_faults(&omitted_faults(&run.adapter_file(), &run.spec.faults));
-    refuse_ignored_options(&run.spec, &run.adapter_file())?;
+    if run.spec.is_from_user {
+        refuse_ignored_options(&run.spec, &run.adapter_file())?;
+    }
     for option in options_without_effect(&run) {
         output::note(&format!("warning: {}", warning(&run, option)));
     }

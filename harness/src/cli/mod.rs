@@ -59,7 +59,8 @@ fn parse(arguments: Vec<OsString>) -> Result<(Subcommand, Option<Given>), clap::
 fn run_given(mut given: Given) -> anyhow::Result<i32> {
     moved::use_own_adapter_file(&mut given)?;
     let (spec, has_rate) = given.merged()?;
-    Subcommand::Run(Box::new(RunSpec { lacks_rate: !has_rate, ..spec })).perform()
+    Subcommand::Run(Box::new(RunSpec { lacks_rate: !has_rate, is_from_user: true, ..spec }))
+        .perform()
 }
 
 /// Makes the run that a parent process has given.

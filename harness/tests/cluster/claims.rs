@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use test_runner::Requirement::{Python, Simulation};
+use test_runner::Requirement::{Namespaces, Python, Simulation};
 use test_runner::Test;
 
 use crate::binary::TestFolder;
@@ -60,11 +60,29 @@ pub(crate) fn tests() -> Vec<Test> {
         // Only recent kernels tell the status that the script with this trap discards.
         if start_script(case.0).is_some() && case.0 != "fails-behind-a-trap" {
             let name = format!("claims::{}::{REAL_RUN}", case.0);
-            let test = Test::ci(&name, &[Python], move || check(case, REAL_RUN));
+            let test = Test::ci(&name, &[Python, Namespaces], move || check(case, REAL_RUN));
             tests.push(if case.0 == "fails-behind-a-script" { test } else { test.in_full_tier() });
         }
     }
+    tests.push(Test::ci(
+        "claims::only_a_scenario_may_have_an_ignored_option",
+        &[Python, Simulation],
+        ignored_option,
+    ));
     tests
+}
+
+fn ignored_option() {
+    let dir = project(("forgets", KILL, "settings.unused.values = ['a', 'b']", None));
+    let options = "adapter = 'adapter.toml'\nworld = 'simulated'\ntime-limit = '2s'";
+    let scenario =
+        format!("format = 1\n[options]\n{options}\nfsync = 'off'\nsettings = 'unused=b'");
+    fs::write(dir.path().join("old.toml"), scenario).expect("it is ours");
+    dir.expect_run(254, &["run", "--adapter=adapter.toml", "--settings=unused=b"]);
+    dir.expect_run(254, &["hunt", "--adapter=adapter.toml", "--settings=unused=b"]);
+    dir.expect_run(254, &["run", "--scenario=old.toml", "--shards=2"]);
+    dir.expect_run(0, &["run", "--scenario=old.toml"]);
+    dir.expect_run(0, &["replay", "results/latest"]);
 }
 
 /// The script without `exec` that starts the nodes of `switch`.

@@ -11,6 +11,7 @@ use report::metrics::Limit;
 use runner::failure::FaultsAndSettings;
 use runner::run::prepare::fit::{missing_fault, omitted_faults, without_operations};
 use runner::run::prepare::subject::Subject;
+use runner::run::prepare::warnings::refuse_ignored_options;
 use runner::run::{RunSpec, World, combined};
 use runner::usage::{BadUsage, duration, unknown_name_error};
 use systems::{Adapter, OwnFault, Settings};
@@ -89,7 +90,7 @@ impl Space {
                 .or_insert(SNAPSHOT_ENTRIES.map(str::to_owned).into());
         }
         let without_operations = options.remove("without-operations").map(|names| names.join(","));
-        check_options(&options).map_err(in_file)?;
+        check_options(&options, &adapter_file).map_err(in_file)?;
         let settings = settings(&adapter_file, fixed)?;
         let limits = adapter_file.limits().iter().filter_map(|text| text.parse::<Limit>().ok());
         let failover_limits = limits.filter(|limit| limit.failover_time().is_some()).collect();
@@ -444,10 +445,16 @@ fn faults(
 }
 
 /// Fails if an option has a value that a run would reject.
-fn check_options(options: &BTreeMap<String, Vec<String>>) -> Result<(), BadUsage> {
+fn check_options(
+    options: &BTreeMap<String, Vec<String>>,
+    adapter_file: &Adapter,
+) -> Result<(), BadUsage> {
     for (name, values) in options {
         for value in values {
-            RunSpec::from_words([format!("--{name}={value}")]).map(drop)?;
+            refuse_ignored_options(
+                &RunSpec::from_words([format!("--{name}={value}")])?,
+                adapter_file,
+            )?;
         }
     }
     Ok(())

@@ -8,6 +8,7 @@ use platform::output;
 use runner::run::command_line;
 use runner::run::prepare::fit::note_omitted_faults;
 use runner::run::prepare::subject::Subject;
+use runner::run::prepare::warnings::refuse_ignored_options;
 use runner::run::records::machine_paths::MachinePaths;
 use runner::run::records::own_files;
 use runner::run::records::run_folder::link_latest;
@@ -59,6 +60,11 @@ pub fn hunt(spec: &HuntSpec) -> anyhow::Result<Hunted> {
         Some(folder) => continued(folder, spec)?,
         None => begin(spec, &earlier)?,
     };
+    if spec.continued.is_none() {
+        let fixed =
+            runner::run::RunSpec { settings: Some(state.settings.clone()), ..Default::default() };
+        refuse_ignored_options(&fixed, &subject.adapter_file)?;
+    }
     let mut existing = spec.continued.as_deref().map(std::path::absolute).transpose()?;
     let Scope { programs, upgrade_to, .. } = &state.scope;
     let programs = Programs::of(&subject, programs.as_deref(), upgrade_to.as_deref());

@@ -3,7 +3,7 @@
 use runner::run::prepare::fit::{needs_kept_data, refusal_reason};
 use runner::run::prepare::resolved::ResolvedRun;
 use runner::run::prepare::subject::Subject;
-use runner::run::prepare::warnings::{options_without_effect, warning};
+use runner::run::prepare::warnings::{options_without_effect, refuse_ignored_options, warning};
 use runner::usage::BadUsage;
 
 use super::definition::{Case, Suite};
@@ -72,9 +72,12 @@ fn reason_to_skip(case: &Case, is_built_in: bool) -> Result<Option<String>, BadU
                 .to_owned(),
         ));
     }
+    if !is_built_in {
+        return Ok(refuse_ignored_options(&run.spec, &run.adapter_file()).err().map(|it| it.0));
+    }
     Ok(options_without_effect(&run)
         .into_iter()
-        .find(|option| !is_built_in || is_of_variant(option))
+        .find(is_of_variant)
         .map(|option| warning(&run, option)))
 }
 

@@ -246,6 +246,7 @@ fn options_that_no_run_takes_are_refused_before_the_search() {
     for (options, reason) in [
         ("nodes = [3, 0]", "invalid value '0'"),
         ("world = ['real']", "unknown name"),
+        ("shards = [1, 2]", "--shards has no effect"),
         ("faults = ['transfer']", "it needs operators.transfer"),
         ("workload = ['bank']", "unknown workload"),
     ] {

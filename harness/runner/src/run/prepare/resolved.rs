@@ -437,16 +437,8 @@ fn settings(spec: &RunSpec, adapter_file: &Adapter) -> Result<Settings, BadUsage
              hint: settings for a running cluster: {known}"
         )));
     }
-    let settings = Settings::parse(text, adapter_file.settings())
-        .map_err(|error| BadUsage(format!("--settings: {error}")))?;
-    match adapter_file.unused_setting(&settings) {
-        None => Ok(settings),
-        Some(name) => Err(BadUsage(format!(
-            "--settings: no template of the adapter file uses {name}, so its value would change nothing\n\
-             hint: pass {{{{ settings.{} }}}} to your nodes or your client",
-            name.replace('-', "_")
-        ))),
-    }
+    Settings::parse(text, adapter_file.settings())
+        .map_err(|error| BadUsage(format!("--settings: {error}")))
 }
 
 /// The workloads of `--workload`, if they can run together.

@@ -1,6 +1,6 @@
 //! Options of a run that have no effect on its system, or not the expected effect.
 
-use systems::Adapter;
+use systems::{Adapter, Settings};
 
 use super::resolved::ResolvedRun;
 use crate::run::RunSpec;
@@ -30,12 +30,23 @@ fn changed_and_ignored(spec: &RunSpec, adapter_file: &Adapter) -> Vec<&'static s
     changed
 }
 
-/// Refuses an option that the system ignores, unless it comes from a scenario, which may be that of another system.
+/// Refuses an option or a setting that the system ignores, unless it comes from a scenario, which may be that of another
+/// system or of a recorded run.
 pub fn refuse_ignored_options(spec: &RunSpec, adapter_file: &Adapter) -> Result<(), BadUsage> {
     let is_of_scenario = |option: &str| {
         let scenario = spec.scenario.as_deref().and_then(|it| Scenario::read(it).ok());
         scenario.is_some_and(|it| it.options.get(option).is_some())
     };
+    let settings =
+        Settings::parse(spec.settings.as_deref().unwrap_or_default(), adapter_file.settings());
+    let unused = settings.ok().and_then(|it| adapter_file.unused_setting(&it));
+    if let Some(name) = unused.filter(|_| !is_of_scenario("settings")) {
+        return Err(BadUsage(format!(
+            "--settings: no template of the adapter file uses {name}, so its value would change nothing\n\
+             hint: pass {{{{ settings.{} }}}} to your nodes or your client",
+            name.replace('-', "_")
+        )));
+    }
     match changed_and_ignored(spec, adapter_file).into_iter().find(|it| !is_of_scenario(it)) {
         None => Ok(()),
         Some(option) => Err(BadUsage(format!(

@@ -342,6 +342,9 @@ pub struct RunSpec {
     /// Whether neither the command line nor a file that it names gives the rate.
     #[arg(skip)]
     pub lacks_rate: bool,
+    /// Whether a user's command line asks for this run, and not a command that may be repeating a recorded run.
+    #[arg(skip)]
+    pub is_from_user: bool,
 
     /// The recovery limit of a cluster that has no leader at --recovery-limit
     #[arg(long, value_parser = duration, value_name = "TIME")]
