@@ -211,8 +211,8 @@ pub trait ProcessControl: Send + Sync {
     /// Sends SIGCONT to the whole node, and waits until it runs.
     fn resume(&self, node: NodeId) -> Result<ProcessState, PlatformError>;
 
-    /// Sends SIGTERM, and SIGKILL after `patience`. Returns once the node is gone. If a start script runs its servers
-    /// without `exec`, they have the same time, and their exit statuses count; see [`record::status_of_stop`].
+    /// Sends SIGTERM, and SIGKILL after `patience`. Returns once the node is gone. Processes that listen, or run the
+    /// executable of one that does, have the same time as the main one; see also [`record::status_of_stop`].
     fn terminate(&self, node: NodeId, patience: Duration) -> Result<ProcessState, PlatformError>;
 
     /// Makes [`ProcessControl::terminate`] send this signal, and only to the node's main process.

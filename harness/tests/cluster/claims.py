@@ -97,6 +97,9 @@ def run_node(number: int, data: str, peers: list[str]) -> None:
 
     if SWITCH.startswith(("hangs-at-sigterm", "hangs-behind")) and not node.is_restarted:
         signal.signal(signal.SIGTERM, signal.SIG_IGN)
+    if SWITCH == "leaves-a-hung-worker" and not node.is_restarted and os.fork() == 0:
+        signal.signal(signal.SIGTERM, signal.SIG_IGN)
+        time.sleep(999)
     if SWITCH == "hangs-at-the-end":
         signal.signal(signal.SIGTERM, lambda *_: time.sleep(999))
     if SWITCH == "interrupts-itself":

@@ -317,10 +317,11 @@ impl ProcessControl for NodeProcesses {
                         .unwrap_or(())
                 }
                 None => {
-                    for pid in tree::servers_behind(running.main, &members(running)?) {
-                        servers.extend(children::open_pidfd(pid));
-                        tree::innermost_pid(pid)
-                            .map_or(Ok(()), |it| running.stub.await_server(it))?;
+                    let found = tree::servers(running.main, &members(running)?);
+                    servers.extend(found.listening.iter().copied().flat_map(children::open_pidfd));
+                    for (pids, counts) in [(found.listening, true), (found.related, false)] {
+                        let mut inner = pids.into_iter().flat_map(tree::innermost_pid);
+                        inner.try_for_each(|pid| running.stub.await_server(pid, counts))?;
                     }
                     self.signal(running, Signal::SIGTERM)?;
                 }

@@ -168,8 +168,13 @@ impl Stub {
 
     /// Lets the node outlast its main process until `server` has ended too; see [`record::status_of_stop`]. `server` is a pid
     /// in the node's namespace.
-    pub(crate) fn await_server(&self, server: i32) -> Result<(), PlatformError> {
-        let order = [&[child::AWAIT_SERVER][..], &server.to_ne_bytes()].concat();
+    pub(crate) fn await_server(
+        &self,
+        server: i32,
+        counts_status: bool,
+    ) -> Result<(), PlatformError> {
+        let kind = if counts_status { child::AWAIT_SERVER } else { child::AWAIT_END };
+        let order = [&[kind][..], &server.to_ne_bytes()].concat();
         self.order(&order, "tell a node which process is a server".to_owned())
     }
 

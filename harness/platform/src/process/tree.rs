@@ -85,11 +85,19 @@ fn is_halted(state: State) -> bool {
     matches!(state, b'T' | b't' | b'Z' | b'X')
 }
 
-/// The servers that the start script `main` has started: those of the `processes` that listen on a TCP port, and whose
-/// parents do not. There are none if `main` listens itself.
-pub(crate) fn servers_behind(main: i32, processes: &BTreeMap<i32, i32>) -> Vec<i32> {
+/// The processes beside the main one that a stop waits for.
+#[derive(Debug, Default)]
+pub(crate) struct Servers {
+    /// Those that listen on a TCP port behind a start script, and whose parents do not. Their exit statuses count.
+    pub(crate) listening: Vec<i32>,
+    /// The others that run the executable of a process that listens, such as its workers.
+    pub(crate) related: Vec<i32>,
+}
+
+/// The servers among the `processes` of a node.
+pub(crate) fn servers(main: i32, processes: &BTreeMap<i32, i32>) -> Servers {
     let Some(script) = Process::new(main).ok().filter(|_| processes.len() > 1) else {
-        return Vec::new();
+        return Servers::default();
     };
     let sockets = script.tcp().into_iter().chain(script.tcp6()).flatten();
     let listening =
@@ -101,7 +109,12 @@ pub(crate) fn servers_behind(main: i32, processes: &BTreeMap<i32, i32>) -> Vec<i
     };
     let servers = BTreeSet::from_iter(processes.keys().copied().filter(listens));
     let topmost = servers.iter().filter(|pid| !servers.contains(&processes[pid]));
-    topmost.copied().filter(|_| !servers.contains(&main)).collect()
+    let listening = Vec::from_iter(topmost.copied().filter(|_| !servers.contains(&main)));
+    let executable = |pid: &i32| Process::new(*pid).ok()?.exe().ok();
+    let executables = BTreeSet::from_iter(servers.iter().flat_map(executable));
+    let others = processes.keys().filter(|pid| **pid != main && !listening.contains(pid));
+    let related = others.filter(|pid| executable(pid).is_some_and(|it| executables.contains(&it)));
+    Servers { related: related.copied().collect(), listening }
 }
 
 /// The pid of a process in its innermost pid namespace.

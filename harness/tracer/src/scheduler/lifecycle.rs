@@ -189,6 +189,7 @@ impl World {
         }
         if let Some(node) = self.nodes.get_mut(&process.node) {
             node.stop.servers.entry(id).and_modify(|it| *it = Some(status));
+            node.stop.related.remove(&id);
         }
         if self.nodes.get(&process.node).is_some_and(|node| node.main == Some(id)) {
             self.end_main_process(process.node, status)?;
@@ -209,12 +210,30 @@ impl World {
         Ok(())
     }
 
+    /// Notes the processes that may outlast the main one in the stop of a node.
+    pub(crate) fn await_servers(&mut self, number: u16) {
+        let Some(node) = self.nodes.get_mut(&number) else { return };
+        let Some(main) = node.main else { return };
+        let own = || self.processes.iter().filter(|(_, it)| it.node == number);
+        let listening = || own().filter(|(_, it)| it.has_listened);
+        if listening().all(|(id, _)| *id != main) {
+            node.stop.servers.extend(listening().map(|(id, _)| (*id, None)));
+        }
+        let executable =
+            |it: &Process| std::fs::read_link(format!("/proc/{}/exe", it.outside)).ok();
+        let executables = Vec::from_iter(listening().flat_map(|(_, it)| executable(it)));
+        let related =
+            own().filter(|(_, it)| executable(it).is_some_and(|it| executables.contains(&it)));
+        node.stop.related.extend(related.map(|(id, _)| *id));
+    }
+
     /// Ends a node whose main process has ended. If a server is still stopping, that takes the place of the script.
     fn end_main_process(&mut self, number: u16, mut status: i32) -> Result<(), WorldError> {
         let Some(node) = self.nodes.get_mut(&number) else { return Ok(()) };
         if status != 128 + libc::SIGKILL {
             let of_script = *node.stop.of_script.get_or_insert(status);
-            node.main = node.stop.servers.iter().find(|it| it.1.is_none()).map(|it| *it.0);
+            let server = node.stop.servers.iter().find(|it| it.1.is_none()).map(|it| it.0);
+            node.main = server.or(node.stop.related.first()).copied();
             if node.main.is_some() {
                 return Ok(());
             }

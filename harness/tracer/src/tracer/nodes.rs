@@ -95,14 +95,8 @@ impl World {
             Request::Terminate(node) => {
                 self.read_cpu_time(node);
                 self.triggered_faults.down.remove(&node);
+                self.await_servers(node);
                 let own = self.processes.iter().filter(|(_, process)| process.node == node);
-                let servers = own.clone().filter(|(_, it)| it.has_listened).map(|(id, _)| *id);
-                let servers = Vec::from_iter(servers);
-                if let Some(node) = self.nodes.get_mut(&node)
-                    && node.main.is_some_and(|main| !servers.contains(&main))
-                {
-                    node.stop.servers.extend(servers.into_iter().map(|id| (id, None)));
-                }
                 for process in own.map(|(id, _)| *id).collect::<Vec<Id>>() {
                     self.send_signal(process, SIGTERM);
                 }

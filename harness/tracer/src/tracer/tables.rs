@@ -158,11 +158,13 @@ pub(crate) struct Node {
     pub(crate) random: ChaCha8Rng,
 }
 
-/// What a stop by SIGTERM awaits if the main process is a start script without `exec`.
+/// What a stop by SIGTERM awaits beside the main process.
 #[derive(Debug, Default)]
 pub(crate) struct Stop {
-    /// The processes that listen, each with its exit status once it has ended.
+    /// The processes that listen behind a start script, each with its exit status once it has ended.
     pub(crate) servers: BTreeMap<Id, Option<i32>>,
-    /// The exit status of the script, once a server has taken its place as the main process.
+    /// The other living processes that run the executable of one that listens, such as its workers.
+    pub(crate) related: BTreeSet<Id>,
+    /// The exit status of the main process, once one of those has taken its place.
     pub(crate) of_script: Option<i32>,
 }

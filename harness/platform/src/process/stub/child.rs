@@ -284,17 +284,20 @@ fn signal_all(isolation: Isolation, signal: i32) -> i32 {
     }
 }
 
-/// The order to wait for the process whose pid follows. Each other order is a signal.
+/// The orders to wait for the process whose pid follows, with and without regard to its exit status. Each other order
+/// is a signal.
 pub(super) const AWAIT_SERVER: u8 = u8::MAX;
+pub(super) const AWAIT_END: u8 = u8::MAX - 1;
 
 /// Maximum number of processes that the stub waits for beside the main one.
-const SERVERS_MAX: usize = 16;
+const SERVERS_MAX: usize = 64;
 
 /// A process on whose end the node's end depends.
 #[derive(Clone, Copy)]
 struct Watched {
     pid: i32,
     status: Option<i32>,
+    counts_status: bool,
 }
 
 /// Reaps children and obeys orders, until the node or the harness ends.
@@ -304,7 +307,7 @@ fn serve(isolation: Isolation, main: i32) -> ! {
     let poll_in = |fd| libc::pollfd { fd, events: libc::POLLIN, revents: 0 };
     let mut fds = [poll_in(ORDERS), poll_in(SIGNAL_FD)];
     // The main process, and during a stop the servers that it has started.
-    let mut watched = [Watched { pid: main, status: None }; 1 + SERVERS_MAX];
+    let mut watched = [Watched { pid: main, status: None, counts_status: true }; 1 + SERVERS_MAX];
     let mut count = 1;
     loop {
         reap(main, &mut watched);
@@ -316,7 +319,10 @@ fn serve(isolation: Isolation, main: i32) -> ! {
                 end(
                     isolation,
                     main,
-                    record::status_of_stop(status, servers().flat_map(|it| it.status)),
+                    record::status_of_stop(
+                        status,
+                        servers().filter(|it| it.counts_status).flat_map(|it| it.status),
+                    ),
                 );
             }
         }
@@ -333,12 +339,12 @@ fn serve(isolation: Isolation, main: i32) -> ! {
         let mut order = 0_u8;
         // SAFETY: room for one byte is what is passed.
         match unsafe { libc::read(ORDERS, (&raw mut order).cast(), 1) } {
-            1 if order == AWAIT_SERVER => {
+            1 if order >= AWAIT_END => {
                 let mut pid = 0_i32;
                 // SAFETY: pointer and length describe the pid, which was written together with the order.
                 unsafe { libc::read(ORDERS, (&raw mut pid).cast(), size_of::<i32>()) };
                 if let Some(free) = watched.get_mut(count) {
-                    *free = Watched { pid, status: None };
+                    *free = Watched { pid, status: None, counts_status: order == AWAIT_SERVER };
                     count += 1;
                 }
                 answer(ANSWERS, SIGNALLED, 0);
