@@ -31,6 +31,7 @@ const CASES: &[Case] = &[
     ("hangs-behind-a-trap", "restart n1", "", Some("crash")),
     ("fails-behind-a-script", "restart n1", "", Some("crash")),
     ("fails-behind-a-trap", "restart n1", "", Some("crash")),
+    ("leaves-a-hung-worker", "restart n1", "", Some("crash")),
     ("fails-at-sigterm", "restart n1", "", Some("crash")),
     ("fails-an-assertion", KILL, "", Some("clients")),
     ("lone-servers", "pause n2", "", Some("cluster")),
@@ -81,16 +82,18 @@ fn ignored_option() {
     dir.expect_run(254, &["run", "--adapter=adapter.toml", "--settings=unused=b"]);
     dir.expect_run(254, &["hunt", "--adapter=adapter.toml", "--settings=unused=b"]);
     dir.expect_run(254, &["run", "--scenario=old.toml", "--shards=2"]);
+    dir.expect_run(254, &["run", "--adapter=adapter.toml", "--read-mode=local"]);
     dir.expect_run(0, &["run", "--scenario=old.toml"]);
     dir.expect_run(0, &["replay", "results/latest"]);
 }
 
-/// The script without `exec` that starts the nodes of `switch`.
+/// The script that starts the nodes of `switch`.
 fn start_script(switch: &str) -> Option<&'static str> {
     match switch {
         "hangs-behind-a-script" | "fails-behind-a-script" => Some(r#""$@"; exit"#),
         "hangs-behind-a-trap" => Some(r#""$@" & trap "exit 0" TERM; wait"#),
         "fails-behind-a-trap" => Some(r#"trap : TERM; "$@"; echo stopped"#),
+        "leaves-a-hung-worker" => Some(r#"exec "$@""#),
         "leaves-a-helper" => Some(r#"(trap "" TERM; exec sleep 999) & "$@"; exit"#),
         _ => None,
     }

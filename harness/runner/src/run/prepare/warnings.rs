@@ -33,14 +33,26 @@ fn changed_and_ignored(spec: &RunSpec, adapter_file: &Adapter) -> Vec<&'static s
 /// Refuses an option or a setting that the system ignores, unless it comes from a scenario, which may be that of another
 /// system or of a recorded run.
 pub fn refuse_ignored_options(spec: &RunSpec, adapter_file: &Adapter) -> Result<(), BadUsage> {
-    let is_of_scenario = |option: &str| {
-        let scenario = spec.scenario.as_deref().and_then(|it| Scenario::read(it).ok());
-        scenario.is_some_and(|it| it.options.get(option).is_some())
+    let scenario = spec.scenario.as_deref().and_then(|it| Scenario::read(it).ok());
+    let written = scenario.and_then(|it| RunSpec::with_steps_of(&it).ok()).unwrap_or_default();
+    let is_of_scenario = |option: &str| written.text(option) == spec.text(option);
+    let unused_setting = |spec: &RunSpec| {
+        let text = spec.settings.as_deref().unwrap_or_default();
+        adapter_file.unused_setting(&Settings::parse(text, adapter_file.settings()).ok()?)
     };
-    let settings =
-        Settings::parse(spec.settings.as_deref().unwrap_or_default(), adapter_file.settings());
-    let unused = settings.ok().and_then(|it| adapter_file.unused_setting(&it));
-    if let Some(name) = unused.filter(|_| !is_of_scenario("settings")) {
+    let is_read_mode_ignored =
+        adapter_file.protocol().is_none() && !adapter_file.uses_option("read_mode");
+    if is_read_mode_ignored
+        && spec.read_mode == systems::ReadMode::Local
+        && !is_of_scenario("read-mode")
+    {
+        return Err(BadUsage(
+            "--read-mode: no template of the adapter file uses it, so it would only weaken the check\n\
+             hint: pass {{ options.read_mode }} to your client, or write --judge-as"
+                .to_owned(),
+        ));
+    }
+    if let Some(name) = unused_setting(spec).filter(|it| Some(*it) != unused_setting(&written)) {
         return Err(BadUsage(format!(
             "--settings: no template of the adapter file uses {name}, so its value would change nothing\n\
              hint: pass {{{{ settings.{} }}}} to your nodes or your client",

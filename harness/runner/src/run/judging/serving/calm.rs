@@ -44,8 +44,11 @@ pub(super) fn operations<'a>(
         it.start..it.end.saturating_add(it.end.saturating_sub(it.start).max(AFTERMATH_MIN))
     }));
     let elections = explaining_elections(input, &roles, &disturbances);
+    let first_fault = disturbances.iter().map(|it| it.start).min().unwrap_or(u64::MAX);
     disturbances.extend(elections.into_iter().map(widened(ELECTION_MARGIN)));
     let mut upheavals = Vec::from_iter(disturbances.iter().map(|it| it.start));
+    // An election that nothing has caused gives no time to recover.
+    upheavals.retain(|start| !input.is_simulated || *start >= first_fault);
     upheavals.sort_unstable();
     disturbances.extend(overloads(operations).map(widened(OVERLOAD_MARGIN)));
     disturbances.sort_by_key(|it| it.start);

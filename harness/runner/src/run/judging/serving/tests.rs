@@ -267,6 +267,12 @@ fn a_node_must_serve_again_within_the_recovery_limit() {
 }
 
 #[test]
+fn a_cluster_that_loses_its_leader_without_a_fault_has_an_outage() {
+    let leader = |second: u64| u16::from(!(3..11).contains(&second));
+    assert!(cluster_fails(&[], leader, reads(|_, second| leader(second) == 1)));
+}
+
+#[test]
 fn only_a_few_elections_without_a_fault_explain_errors() {
     for (term_seconds, fails) in [(2, true), (7, false)] {
         let leader = |second: u64| (second / term_seconds % 2) as u16 + 1;
