@@ -88,7 +88,7 @@ fn is_halted(state: State) -> bool {
 /// The processes beside the main one that a stop waits for.
 #[derive(Debug, Default)]
 pub(crate) struct Servers {
-    /// Those that listen on a TCP port behind a start script, and whose parents do not. Their exit statuses count.
+    /// Those that listen on a TCP port behind a start script, and are no workers of another. Their exit statuses count.
     pub(crate) listening: Vec<i32>,
     /// The others that run the executable of a process that listens, such as its workers.
     pub(crate) related: Vec<i32>,
@@ -108,9 +108,14 @@ pub(crate) fn servers(main: i32, processes: &BTreeMap<i32, i32>) -> Servers {
         Process::new(*pid).and_then(|it| it.fd()).is_ok_and(|all| all.flatten().any(is_listening))
     };
     let servers = BTreeSet::from_iter(processes.keys().copied().filter(listens));
-    let topmost = servers.iter().filter(|pid| !servers.contains(&processes[pid]));
-    let listening = Vec::from_iter(topmost.copied().filter(|_| !servers.contains(&main)));
     let executable = |pid: &i32| Process::new(*pid).ok()?.exe().ok();
+    // A master judges its workers by itself.
+    let is_worker = |pid: &i32| {
+        servers.contains(&processes[pid]) || executable(&processes[pid]) == executable(pid)
+    };
+    let listening =
+        servers.iter().copied().filter(|pid| !servers.contains(&main) && !is_worker(pid));
+    let listening = Vec::from_iter(listening);
     let executables = BTreeSet::from_iter(servers.iter().flat_map(executable));
     let others = processes.keys().filter(|pid| **pid != main && !listening.contains(pid));
     let related = others.filter(|pid| executable(pid).is_some_and(|it| executables.contains(&it)));

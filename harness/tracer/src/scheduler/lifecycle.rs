@@ -216,11 +216,16 @@ impl World {
         let Some(main) = node.main else { return };
         let own = || self.processes.iter().filter(|(_, it)| it.node == number);
         let listening = || own().filter(|(_, it)| it.has_listened);
+        let executable = |it: &Process| self.enclosure.read_proc_link(it.outside, "exe").ok();
+        // A master judges its workers by itself.
+        let is_worker = |it: &Process| {
+            let parent = it.parent.and_then(|id| self.processes.get(&id));
+            parent.is_some_and(|parent| executable(parent) == executable(it))
+        };
         if listening().all(|(id, _)| *id != main) {
-            node.stop.servers.extend(listening().map(|(id, _)| (*id, None)));
+            let servers = listening().filter(|(_, it)| !is_worker(it));
+            node.stop.servers.extend(servers.map(|(id, _)| (*id, None)));
         }
-        let executable =
-            |it: &Process| std::fs::read_link(format!("/proc/{}/exe", it.outside)).ok();
         let executables = Vec::from_iter(listening().flat_map(|(_, it)| executable(it)));
         let related =
             own().filter(|(_, it)| executable(it).is_some_and(|it| executables.contains(&it)));
