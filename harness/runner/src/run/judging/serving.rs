@@ -234,6 +234,8 @@ fn outages<'a>(
 ) -> Vec<Found<'a>> {
     let (mut offered, mut recovered) = (BTreeSet::new(), BTreeSet::new());
     let mut open = BTreeMap::<_, Vec<&TimedOperation<'_>>>::new();
+    // A recovery that misses its limit is a failure of its own.
+    let is_in_time = input.facts.recovery.is_some_and(|it| it <= input.facts.recovery_limit);
     let (mut all, mut calm_since) = (Vec::new(), BTreeMap::new());
     for &Calm { operation, period, upheavals, leads } in calm {
         let time = operation.invocation.time;
@@ -247,7 +249,7 @@ fn outages<'a>(
             recovered.insert(recovery);
             all.extend(open.remove(&(period, offer)));
         } else if offered.contains(&offer)
-            && (is_overdue || recovered.contains(&recovery))
+            && (is_overdue && is_in_time || recovered.contains(&recovery))
             && is_unexplained(operation)
             // Such a request may wait for another client, as for a lock.
             && (is_prompt(operation) || !continues_session(f))
