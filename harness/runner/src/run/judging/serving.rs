@@ -336,8 +336,9 @@ fn refused_keys<'a>(
     operations: &'a [TimedOperation<'a>],
     is_unexplained: &dyn Fn(&TimedOperation<'_>) -> bool,
 ) -> Vec<Found<'a>> {
-    let Some(recovered) = input.facts.final_heal.zip(input.facts.recovery).map(|it| it.0 + it.1)
-    else {
+    let recovered = input.facts.final_heal.zip(input.facts.recovery).map(|it| it.0 + it.1);
+    // In a run that was stopped, the node has not had its time to load the key.
+    let Some(recovered) = recovered.filter(|_| !input.facts.interrupted) else {
         return Vec::new();
     };
     let last_heal = input.faults.iter().filter_map(|it| it.healed_time).max().unwrap_or(0);
