@@ -226,16 +226,14 @@ fn stale_connections(calm: &[Calm<'_>]) -> BTreeSet<u64> {
 
 /// The first error of each long outage of one node and kind of request. The node must have served that kind in its
 /// present role. After a fault or an election it may still be recovering, until it has served a read again, or a
-/// change, or until the recovery limit.
+/// change. If it serves reads and others take changes, it has only the recovery limit for that.
 fn outages<'a>(
     input: &Input<'_>,
     calm: &[Calm<'a>],
     is_unexplained: &dyn Fn(&TimedOperation<'_>) -> bool,
 ) -> Vec<Found<'a>> {
-    let (mut offered, mut recovered) = (BTreeSet::new(), BTreeSet::new());
+    let (mut offered, mut recovered) = (BTreeSet::new(), BTreeSet::<(usize, _, bool)>::new());
     let mut open = BTreeMap::<_, Vec<&TimedOperation<'_>>>::new();
-    // A recovery that misses its limit is a failure of its own.
-    let is_in_time = input.facts.recovery.is_some_and(|it| it <= input.facts.recovery_limit);
     let (mut all, mut calm_since) = (Vec::new(), BTreeMap::new());
     for &Calm { operation, period, upheavals, leads } in calm {
         let time = operation.invocation.time;
@@ -244,12 +242,17 @@ fn outages<'a>(
         let (node, f) = (operation.node(), &operation.invocation.f);
         let is_read = (input.is_read)(operation.invocation);
         let (offer, recovery) = ((node, leads, f, is_read), (upheavals, node, is_read));
+        // The check of the recovery judges a node that serves nothing, and a cluster that takes no changes.
+        let lacks_only_changes = || {
+            recovered.contains(&(upheavals, node, true))
+                && recovered.iter().any(|it| it.0 == upheavals && !it.2)
+        };
         if error_of(operation).is_none_or(refusal::is_correct) {
             offered.insert(offer);
             recovered.insert(recovery);
             all.extend(open.remove(&(period, offer)));
         } else if offered.contains(&offer)
-            && (is_overdue && is_in_time || recovered.contains(&recovery))
+            && (recovered.contains(&recovery) || is_overdue && lacks_only_changes())
             && is_unexplained(operation)
             // Such a request may wait for another client, as for a lock.
             && (is_prompt(operation) || !continues_session(f))

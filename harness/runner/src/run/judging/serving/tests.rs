@@ -260,10 +260,15 @@ fn a_follower_must_serve_what_other_followers_serve() {
 }
 
 #[test]
-fn a_node_must_serve_again_within_the_recovery_limit() {
-    let back_at = |end: u64| reads(move |node, second| node != 2 || !(1..end).contains(&second));
-    assert!(cluster_fails(&[fault(1..2)], |_| 1, back_at(19)));
-    assert!(!cluster_fails(&[fault(1..2)], |_| 1, back_at(13)));
+fn a_node_must_take_changes_again_within_the_recovery_limit() {
+    let back_at = |end: u64| {
+        move |number: u64| {
+            let (node, f) = ((number % 3) as u16 + 1, ["read", "write"][number as usize % 2]);
+            (node, f, Value::Null, (node, f) != (2, "write") || !(2..end).contains(&(number / 20)))
+        }
+    };
+    assert!(cluster_fails(&[fault(2..3)], |_| 1, back_at(19)));
+    assert!(!cluster_fails(&[fault(2..3)], |_| 1, back_at(13)));
 }
 
 #[test]
