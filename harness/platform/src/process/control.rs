@@ -308,7 +308,8 @@ impl ProcessControl for NodeProcesses {
         let mut slot = self.slot(node)?;
         slot.reap()?;
         if let Some(running) = &slot.running {
-            let is_paused = running.paused || !tree::none_stopped(&members(running)?);
+            let members = members(running)?;
+            let is_paused = running.paused || !tree::none_stopped(&members);
             let mut servers = Vec::new();
             match slot.stop_signal {
                 // It may have ended meanwhile.
@@ -317,7 +318,7 @@ impl ProcessControl for NodeProcesses {
                         .unwrap_or(())
                 }
                 None => {
-                    let found = tree::servers(running.main, &members(running)?);
+                    let found = tree::servers(running.main, &members);
                     servers.extend(found.listening.iter().copied().flat_map(children::open_pidfd));
                     for (pids, counts) in [(found.listening, true), (found.related, false)] {
                         let mut inner = pids.into_iter().flat_map(tree::innermost_pid);
