@@ -61,6 +61,9 @@ pub trait LoadSource: Sync {
     /// Whether only a negative control can show that the load and the faults of a run reach the system.
     fn needs_control(&self, has_faults: bool) -> bool;
 
+    /// Whether the load tests nothing unless the cluster has formed.
+    fn needs_formed_cluster(&self) -> bool;
+
     /// The traits that choose the checks of this load. All others have their defaults.
     fn traits(&self, adapter_file: &Adapter) -> RunTraits;
 }
@@ -116,6 +119,10 @@ impl LoadSource for Clients {
     }
 
     /// Without faults, the operations of a client are evidence enough.
+    fn needs_formed_cluster(&self) -> bool {
+        true
+    }
+
     fn needs_control(&self, has_faults: bool) -> bool {
         has_faults
     }
@@ -193,6 +200,10 @@ impl LoadSource for TestCommands {
     }
 
     fn has_client_programs(&self, _: &Adapter) -> bool {
+        false
+    }
+
+    fn needs_formed_cluster(&self) -> bool {
         false
     }
 

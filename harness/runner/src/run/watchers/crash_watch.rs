@@ -12,6 +12,7 @@ use std::time::Duration;
 use platform::NodeId;
 use tokio::time::sleep;
 
+use crate::run::load_source;
 use crate::run::logs::crashes::CrashScanner;
 use crate::run::nodes::cluster::Cluster;
 use crate::run::prepare::resolved::ResolvedRun;
@@ -33,8 +34,8 @@ pub(in crate::run) struct CrashWatch<'a> {
 impl<'a> CrashWatch<'a> {
     pub(in crate::run) fn new(options: &'a ResolvedRun, cluster: &'a Cluster) -> CrashWatch<'a> {
         // A cluster that has lost a node in its first start may never have formed, so a load would test nothing.
-        let is_unformed =
-            cluster.had_fault_in_first_start() && !options.adapter_file().has_own_load();
+        let is_unformed = cluster.had_fault_in_first_start()
+            && load_source::of(&options.adapter_file()).needs_formed_cluster();
         let crashed = if is_unformed { cluster.crashed_nodes().pop() } else { None };
         CrashWatch { options, cluster, scanners: BTreeMap::new(), is_healed: false, crashed }
     }
