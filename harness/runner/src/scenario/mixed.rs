@@ -42,6 +42,8 @@ const CRASHES: [&str; 3] = ["kill", "power-loss", "power-loss"];
 /// The events at which nodes crash. Listing one twice doubles its probability.
 const EVENTS: [&str; 6] =
     ["before sync", "before sync", "after sync", "after message", "after answer", "after rename"];
+/// The events at which a thread stalls.
+const STALL_EVENTS: [&str; 4] = ["after sync", "after create", "after create", "after rename"];
 /// The time for which a node is down if it is to return before the others notice.
 const INSTANT: Duration = Duration::from_millis(2);
 /// The time allowed for a maintenance command, and (below) the least time for a change of members.
@@ -63,6 +65,8 @@ pub enum EpisodeKind {
     Lag,
     /// Short crashes at the next syncs, messages, answers or renames, often during slow syncs.
     Crashes,
+    /// The leader is paused while messages are on their way, or one thread stalls while its node is cut off.
+    Stalls,
     /// A maintenance command, while a node is away or before a crash.
     Maintenance,
     /// A change of members.
@@ -71,22 +75,22 @@ pub enum EpisodeKind {
 
 impl EpisodeKind {
     /// All kinds.
-    pub const ALL: [EpisodeKind; 5] =
-        [Self::Storm, Self::Lag, Self::Crashes, Self::Maintenance, Self::Members];
+    pub const ALL: [EpisodeKind; 6] =
+        [Self::Storm, Self::Lag, Self::Crashes, Self::Stalls, Self::Maintenance, Self::Members];
 
     /// The share of the runs with several kinds that have this one.
     fn share(self) -> f64 {
-        [0.75, 0.6, 0.75, 0.5, 0.2][self as usize]
+        [0.5, 0.7, 0.75, 0.7, 0.5, 0.2][self as usize]
     }
 
     /// The weight of this kind among the kinds of a run.
     fn weight(self) -> u32 {
-        [2, 1, 2, 1, 1][self as usize]
+        [2, 2, 3, 2, 1, 1][self as usize]
     }
 
     /// The weight with which this is the only kind of a run. Some bugs of elections need many in a row.
     fn weight_alone(self) -> u32 {
-        [6, 1, 1, 1, 1][self as usize]
+        [6, 1, 1, 1, 1, 1][self as usize]
     }
 }
 
@@ -134,6 +138,12 @@ impl Mixer<'_> {
             }
             EpisodeKind::Lag => self.cluster.nodes >= 3 && has_any(&OUTAGES),
             EpisodeKind::Crashes => self.is_simulated && has_any(&CRASHES),
+            EpisodeKind::Stalls => {
+                self.is_simulated
+                    && self.cluster.nodes >= 3
+                    && self.has("pause")
+                    && self.has("delay")
+            }
             EpisodeKind::Maintenance => !self.tasks().is_empty(),
             EpisodeKind::Members => has_any(&["membership", "wipe"]),
         };
@@ -170,6 +180,7 @@ impl Mixer<'_> {
             EpisodeKind::Storm => Some(self.storm(mix, rng)),
             EpisodeKind::Lag => self.lag(rng),
             EpisodeKind::Crashes => self.crashes(rng),
+            EpisodeKind::Stalls => self.stalls(rng),
             EpisodeKind::Maintenance => self.maintenance(rng),
             EpisodeKind::Members => self.members(rng),
         };
@@ -230,10 +241,9 @@ impl Mixer<'_> {
         let scale = if rng.random_ratio(1, 3) { 2 } else { 1 };
         let failovers = if mix.is_pure_storm() { 30.0..50.0 } else { 2.0..5.0 };
         let length = self.failovers(failovers, rng) * scale;
-        let latency = self.failover.mul_f64(if rng.random() { 0.1 } else { 0.3 }).as_millis();
+        let delay = self.slow_links(length, rng);
         let storm = |time: Duration| format!("storm, {}ms", time.as_millis());
         let during = |kind, variant: String| step(Duration::ZERO, length, kind, &variant);
-        let delay = during("delay", format!("all, 0ms..{}ms", latency.max(1)));
         let mut steps = Vec::from_iter(self.has("delay").then_some(delay));
         // Longer holds leave an old leader alone while a new one commits.
         steps.push(during("hold", storm(self.failover * scale)));
@@ -249,16 +259,20 @@ impl Mixer<'_> {
         let mut hits = Vec::new();
         for (kind, variant) in [("partition", "leader, both"), ("pause", "leader")] {
             let is_possible = self.has(kind) && !self.cluster.keep_quorum;
-            hits.extend(is_possible.then(|| step(at, self.failover * 2, kind, variant)));
+            hits.extend(is_possible.then(|| vec![step(at, self.failover * 2, kind, variant)]));
         }
         if let Some(kind) = self.pick(&CRASHES, rng).filter(|_| self.is_simulated) {
             let event = if self.has_syncs && rng.random() { "sync" } else { "message" };
             let variant = format!("one, after {event} {} of same", rng.random_range(1..=4));
             let down = if rng.random() { INSTANT } else { self.part(2) };
-            hits.push(step(at, down, kind, &variant));
+            let crash = step(at, down, kind, &variant);
+            // The node that has caught up only in part must then help to elect a leader.
+            let loss = hits.choose(rng).map(|it| Step { at: at + self.part(4), ..it[0].clone() });
+            hits.extend(loss.map(|loss| vec![crash.clone(), loss]));
+            hits.push(vec![crash]);
         }
         let away = away(self.pick(&OUTAGES, rng)?, length);
-        Some([away].into_iter().chain(hits.choose(rng).cloned()).collect())
+        Some([away].into_iter().chain(hits.choose(rng).into_iter().flatten().cloned()).collect())
     }
 
     fn crashes(&self, rng: &mut ChaCha8Rng) -> Option<Vec<Step>> {
@@ -274,7 +288,45 @@ impl Mixer<'_> {
             (step(Duration::ZERO, self.part(3), self.pick(&CRASHES, rng)?, "one"), self.part(2))
         };
         let crashes = (0..3).filter_map(|part| self.crash(at + whole(span * part / 3), rng));
-        Some([first].into_iter().chain(crashes).collect())
+        let mut steps = Vec::from_iter([first].into_iter().chain(crashes));
+        // On slow links, the answers to a node's requests outlive its restart.
+        if self.has("delay") && self.cluster.nodes > 1 && rng.random() {
+            steps.insert(0, self.slow_links(at + span, rng));
+        }
+        Some(steps)
+    }
+
+    fn stalls(&self, rng: &mut ChaCha8Rng) -> Option<Vec<Step>> {
+        let mut steps = Vec::new();
+        if self.has_syncs && self.has("partition") && rng.random() {
+            // The thread goes on while its node is away, or once the node has caught up.
+            let cut = self.failovers(3.0..6.0, rng);
+            let stall = cut + self.failovers(0.0..2.0, rng) - self.part(2);
+            let thread = format!("thread, {}", STALL_EVENTS.choose(rng)?);
+            steps.push(step(Duration::ZERO, stall, "pause", &thread));
+            steps.push(step(Duration::ZERO, cut, "partition", "same, both"));
+            // Only a restart shows what the thread has done to the files.
+            let crash = self.pick(&CRASHES, rng).filter(|_| rng.random());
+            steps.extend(
+                crash.map(|kind| step(stall.max(cut) + self.part(3), INSTANT, kind, "same")),
+            );
+        } else {
+            let mut at = self.part(2);
+            for _ in 0..2 {
+                let length = self.failovers(1.3..2.2, rng);
+                let leader = format!("one, after message {} of leader", rng.random_range(1..=4));
+                steps.push(step(at, length, "pause", &leader));
+                at += length + self.failover;
+            }
+        }
+        steps.insert(0, self.slow_links(steps.iter().map(Step::end).max()?, rng));
+        Some(steps)
+    }
+
+    /// Delays all messages by up to a tenth or a third of the failover time.
+    fn slow_links(&self, length: Duration, rng: &mut ChaCha8Rng) -> Step {
+        let latency = self.failover.mul_f64(if rng.random() { 0.1 } else { 0.3 }).as_millis();
+        step(Duration::ZERO, length, "delay", &format!("all, 0ms..{}ms", latency.max(1)))
     }
 
     /// A short crash at one of the next events.
