@@ -106,13 +106,13 @@ pub enum ProcessState {
     },
 }
 
-/// A process of a node, other than its main one, that a signal has ended.
+/// A process of a node, other than its main one, that a signal has ended; or a server that has exited with an error.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SignalledChild {
+pub struct FailedChild {
     /// The name of its program, as in /proc.
     pub program: String,
-    /// The number of the signal.
-    pub signal: i32,
+    /// Its exit status, or 128 plus the number of the signal.
+    pub status: i32,
 }
 
 /// A failure of the platform: always the harness's fault, never the system's.
@@ -224,9 +224,12 @@ pub trait ProcessControl: Send + Sync {
     /// Lets sync(2) and syncfs(2) of the node reach its disk, unless the platform does so anyway.
     fn attach_disk(&self, _node: NodeId, _disk: &Arc<Disk>) {}
 
-    /// The node's child processes that signals have ended since the last call, as far as the platform
-    /// sees them. Equal ones appear once.
-    fn take_signalled_children(&self, _node: NodeId) -> Vec<SignalledChild> {
+    /// Notes the servers that run behind the node's start script now, unless the platform knows them anyway.
+    fn watch_servers(&self, _node: NodeId) {}
+
+    /// The node's child processes that have failed since the last call, as far as the platform sees them. Equal ones
+    /// appear once.
+    fn take_failed_children(&self, _node: NodeId) -> Vec<FailedChild> {
         Vec::new()
     }
 

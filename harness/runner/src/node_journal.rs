@@ -27,7 +27,7 @@ pub struct NodeEvent {
 pub enum Change {
     Started,
     Exited(Exit),
-    /// Another process of the node has died of a crash signal.
+    /// Another process of the node has died of a crash signal, or a server behind its start script has exited with an error.
     ChildDied {
         program: String,
         exit: Exit,

@@ -24,6 +24,7 @@ pub(super) const PROTOCOL: Protocol = Protocol {
         Interface::Sequential,
     ],
     parameters: &[],
+    has_standbys: false,
     commands: &[],
     build: |options| {
         let operators = Operators {

@@ -19,6 +19,8 @@ pub struct Protocol {
     pub parameters: &'static [&'static Parameter],
     /// The names of its administrative commands, for `protocol` of a `[[fault]]`.
     pub commands: &'static [&'static str],
+    /// Whether its servers may be standbys, which refuse whole kinds of request.
+    pub has_standbys: bool,
     /// Creates its part of a system. An adapter file starts the nodes.
     pub build: fn(SystemOptions) -> Box<dyn System>,
 }
@@ -30,7 +32,7 @@ impl Protocol {
         interfaces: &'static [Interface],
         build: fn(SystemOptions) -> Box<dyn System>,
     ) -> Protocol {
-        Protocol { name, interfaces, parameters: &[], commands: &[], build }
+        Protocol { name, interfaces, parameters: &[], commands: &[], has_standbys: false, build }
     }
 }
 

@@ -15,7 +15,7 @@ import threading
 import time
 from typing import Any
 
-from breakwater_client import Client, Refused, Status, serve
+from breakwater_client import AnsweredNo, Client, Refused, Status, serve
 
 SWITCH = sys.argv[-1]
 
@@ -55,6 +55,12 @@ class Node:
             raise Refused("bad checksum")
         if SWITCH in ("refuses-often", "declares-refusals") and self.requests % 3 == 0:
             raise Refused("try again")
+        if SWITCH == "refuses-writes-as-no" and f == "write" and self.requests % 2 == 0:
+            return False
+        if SWITCH.endswith("a-standby") and not self.leads:
+            raise Refused("not the leader")
+        if SWITCH == "exits-behind-a-loop" and self.requests == 9 and not self.is_restarted:
+            os._exit(1)
         if not self.leads:
             return ask(self.peers[0], f, key, value)
         if SWITCH == "panics" and self.requests == 9:
@@ -130,7 +136,8 @@ class Registers(Client):
         return None if found is None else int(found)
 
     def write(self, key: int, value: int) -> None:
-        self.call("write", key, value)
+        if not self.call("write", key, value):
+            raise AnsweredNo("busy")
 
     def cas(self, key: int, value: list[int]) -> Any:
         return self.call("cas", key, value)

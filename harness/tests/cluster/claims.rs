@@ -15,6 +15,7 @@ type Case = (&'static str, &'static str, &'static str, Option<&'static str>);
 const KILL: &str = "kill n1";
 const DIGEST: &str =
     r#"replica.digest = ["python3", "-S", "claims.py", "digest", "{{ address }}"]"#;
+const STANDBY: &str = "client.follow-leader = true\ncluster.failover = false";
 const EMPTY_FAULT: &str =
     r#"fault = [{ name = "cut", install = ["true"], heal = ["true"], sealed = true }]"#;
 
@@ -24,6 +25,8 @@ const CASES: &[Case] = &[
     ("garbles", KILL, "", Some("serving")),
     ("refuses-often", KILL, "", Some("serving")),
     ("refuses-a-key", KILL, "", Some("serving")),
+    ("refuses-writes-as-no", KILL, "", Some("serving")),
+    ("has-a-standby", KILL, "", Some("serving")),
     ("panics", KILL, "", Some("crash")),
     ("hangs-at-sigterm", "restart n1", "", Some("crash")),
     ("hangs-at-the-end", KILL, "", Some("crash")),
@@ -32,6 +35,7 @@ const CASES: &[Case] = &[
     ("fails-behind-a-script", "restart n1", "", Some("crash")),
     ("fails-behind-a-trap", "restart n1", "", Some("crash")),
     ("leaves-a-hung-worker", "restart n1", "", Some("crash")),
+    ("exits-behind-a-loop", KILL, "", Some("crash")),
     ("fails-at-sigterm", "restart n1", "", Some("crash")),
     ("fails-an-assertion", KILL, "", Some("clients")),
     ("lone-servers", "pause n2", "", Some("cluster")),
@@ -42,6 +46,7 @@ const CASES: &[Case] = &[
     ("interrupts-itself", KILL, "", None),
     ("logs-errors", KILL, "", None),
     ("refuses-cas-plainly", KILL, "", None),
+    ("declares-a-standby", KILL, STANDBY, None),
     ("declares-refusals", KILL, r#"client.expected = ["try again"]"#, None),
 ];
 const COMMANDS: [&str; 5] = ["run", "suite", "hunt", "merge", "confirm"];
@@ -58,8 +63,9 @@ pub(crate) fn tests() -> Vec<Test> {
             tests.push(if is_sampled { test } else { test.in_full_tier() });
         }
         // Real processes are stopped by other code than simulated ones.
-        // Only recent kernels tell the status that the script with this trap discards.
-        if start_script(case.0).is_some() && case.0 != "fails-behind-a-trap" {
+        // Only recent kernels tell the status that a script discards.
+        let is_discarded = ["fails-behind-a-trap", "exits-behind-a-loop"].contains(&case.0);
+        if start_script(case.0).is_some() && !is_discarded {
             let name = format!("claims::{}::{REAL_RUN}", case.0);
             let test = Test::ci(&name, &[Python, Namespaces], move || check(case, REAL_RUN));
             tests.push(if case.0 == "fails-behind-a-script" { test } else { test.in_full_tier() });
@@ -93,6 +99,7 @@ fn start_script(switch: &str) -> Option<&'static str> {
         "hangs-behind-a-script" | "fails-behind-a-script" => Some(r#""$@"; exit"#),
         "hangs-behind-a-trap" => Some(r#""$@" & trap "exit 0" TERM; wait"#),
         "fails-behind-a-trap" => Some(r#"trap : TERM; "$@"; echo stopped"#),
+        "exits-behind-a-loop" => Some(r#"until "$@"; do :; done"#),
         "leaves-a-hung-worker" => Some(r#"exec "$@""#),
         "leaves-a-helper" => Some(r#"(trap "" TERM; exec sleep 999) & "$@"; exit"#),
         _ => None,

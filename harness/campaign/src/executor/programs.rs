@@ -180,7 +180,8 @@ mod tests {
             ("src/repair.py", "pass"),
             ("linked/wal.py", "pass"),
             ("library/data.bin", "1"),
-            ("clients/client.js", "1"),
+            ("clients/client.js", "require('./wire')"),
+            ("clients/wire/index.js", "3"),
             ("clients/pool.js", "2"),
         ];
         for (name, text) in files {

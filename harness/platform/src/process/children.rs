@@ -1,4 +1,4 @@
-//! The processes of nodes beside their main ones, and the signals that end them.
+//! The processes of nodes beside their main ones, and how they end.
 //!
 //! Each that a scan of /proc finds gets a pidfd. /proc has the status of a process until its parent reaps
 //! it, and since Linux 6.15 the pidfd has it afterwards.
@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use procfs::process::{Process, Stat};
 
 use crate::wait::wait_readable;
-use crate::{NodeId, SignalledChild};
+use crate::{FailedChild, NodeId};
 
 /// Maximum number of processes that are tracked at once. Each takes a descriptor.
 const CHILDREN_MAX: usize = 256;
@@ -42,13 +42,14 @@ struct Child {
     program: String,
     found: Instant,
     is_main: bool,
+    is_server: bool,
 }
 
 #[derive(Debug)]
 struct End {
     node: NodeId,
     parent: i32,
-    child: SignalledChild,
+    child: FailedChild,
 }
 
 impl Children {
@@ -62,6 +63,12 @@ impl Children {
         let stub = self.stubs.get(&node).copied();
         self.running.iter_mut().for_each(|child| child.is_main |= Some(child.parent) == stub);
         self.ends.retain(|end| Some(end.parent) != stub);
+    }
+
+    /// Marks the processes whose exit statuses count.
+    pub(super) fn mark_servers(&mut self, pids: &[i32]) {
+        self.scan();
+        self.running.iter_mut().for_each(|child| child.is_server |= pids.contains(&child.pid));
     }
 
     /// The processes that may be traced, with their nodes. A stub may trace its child until that is marked.
@@ -106,8 +113,8 @@ impl Children {
         }
     }
 
-    /// The children of a node that signals have ended since the last call.
-    pub(super) fn take_ends(&mut self, node: NodeId) -> Vec<SignalledChild> {
+    /// The children of a node that have failed since the last call.
+    pub(super) fn take_ends(&mut self, node: NodeId) -> Vec<FailedChild> {
         self.scan();
         self.ends.extract_if(.., |end| end.node == node).map(|end| end.child).collect()
     }
@@ -117,13 +124,19 @@ impl Children {
         let Stat { ppid: parent, comm: program, .. } = stat(pid)?;
         let node = self.node_of(parent)?;
         let pidfd = open_pidfd(pid)?;
-        Some(Child { node, pid, parent, pidfd, program, found: Instant::now(), is_main: false })
+        let found = Instant::now();
+        Some(Child { node, pid, parent, pidfd, program, found, is_main: false, is_server: false })
     }
 
-    fn note_end(&mut self, Child { node, parent, program, is_main, .. }: Child, status: i32) {
-        let child = SignalledChild { program, signal: libc::WTERMSIG(status) };
+    fn note_end(&mut self, ended: Child, status: i32) {
+        let Child { node, parent, program, is_main, is_server, .. } = ended;
+        let (status, has_failed) = match libc::WIFSIGNALED(status) {
+            true => (128 + libc::WTERMSIG(status), true),
+            false => (libc::WEXITSTATUS(status), is_server && status != 0),
+        };
+        let child = FailedChild { program, status };
         let is_known = self.ends.iter().any(|end| end.node == node && end.child == child);
-        if libc::WIFSIGNALED(status) && !is_main && !is_known && self.ends.len() < ENDS_MAX {
+        if has_failed && !is_main && !is_known && self.ends.len() < ENDS_MAX {
             self.ends.push(End { node, parent, child });
         }
     }

@@ -22,7 +22,7 @@ use crate::clock::NodeClocks;
 use crate::disk::Disk;
 use crate::machine::mounts::Machines;
 use crate::wait::wait_readable;
-use crate::{Clocks, NodeCommand, PlatformError, ProcessControl, ProcessState, SignalledChild};
+use crate::{Clocks, FailedChild, NodeCommand, PlatformError, ProcessControl, ProcessState};
 
 /// Time limit for the effect of a signal. A thread inside a slow fsync stops only when the fsync
 /// returns.
@@ -355,7 +355,14 @@ impl ProcessControl for NodeProcesses {
         self.watcher.attach_disk(node, disk);
     }
 
-    fn take_signalled_children(&self, node: NodeId) -> Vec<SignalledChild> {
+    fn watch_servers(&self, node: NodeId) {
+        let Ok(slot) = self.slot(node) else { return };
+        let Some(running) = &slot.running else { return };
+        let servers = tree::servers(running.main, &members(running).unwrap_or_default());
+        self.watcher.children().mark_servers(&servers.listening);
+    }
+
+    fn take_failed_children(&self, node: NodeId) -> Vec<FailedChild> {
         self.watcher.children().take_ends(node)
     }
 

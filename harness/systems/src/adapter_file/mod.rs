@@ -640,6 +640,11 @@ impl Adapter {
         self.client.follow_leader
     }
 
+    /// Whether nodes that do not lead may refuse whole kinds of request.
+    pub fn has_standbys(&self) -> bool {
+        self.follows_leader() || self.wire().is_some_and(|wire| wire.has_standbys)
+    }
+
     /// Whether a term of a status has at most one leader; none if the adapter file does not say.
     pub fn has_true_terms(&self) -> Option<bool> {
         self.client.true_terms.or(self.client.run.is_empty().then_some(false))

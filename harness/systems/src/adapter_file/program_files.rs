@@ -124,7 +124,7 @@ impl Adapter {
 
     /// The files among `named`, and for those in the project, the files that they may load: all below a named
     /// folder, and all with the extension of a named file that lie beside it or further down. A script outside of the
-    /// project only brings those beside it.
+    /// project only brings those beside it, and those in the folders beside it that it names.
     fn with_modules(
         &self,
         named: BTreeSet<PathBuf>,
@@ -159,16 +159,26 @@ impl Adapter {
         let outside = named
             .iter()
             .filter(|path| !is_inside(path) && !is_settings(path) && script_text(path).is_some());
-        let beside = outside.filter_map(|it| it.parent().zip(it.extension())).flat_map(
-            |(folder, extension)| {
-                let files = folder.read_dir().into_iter().flatten().flatten().take(ENTRIES_MAX);
-                files
-                    .map(|entry| entry.path())
-                    .filter(move |file| file.extension() == Some(extension))
-            },
-        );
+        let beside = outside.flat_map(|script| neighbours(script, is_output));
         below.chain(beside).chain(named.iter().cloned()).collect()
     }
+}
+
+/// The files with the extension of `script` that lie beside it, or below a folder there that it names, as in
+/// `import store.core`.
+fn neighbours(script: &Path, is_output: &dyn Fn(&Path) -> bool) -> Vec<PathBuf> {
+    let Some((folder, extension)) = script.parent().zip(script.extension()) else {
+        return Vec::new();
+    };
+    let names = names_in_script(&script_text(script).unwrap_or_default());
+    let parts =
+        BTreeSet::from_iter(names.iter().flat_map(|it| it.split(['.', '/'])).map(OsStr::new));
+    let entries = folder.read_dir().into_iter().flatten().flatten().take(ENTRIES_MAX);
+    let files = entries.flat_map(|entry| match parts.contains(&*entry.file_name()) {
+        true if entry.path().is_dir() => files_below(&entry.path(), is_output),
+        _ => vec![entry.path()],
+    });
+    files.filter(|file| file.extension() == Some(extension)).collect()
 }
 
 /// Such a file names the files that it includes, so its neighbours need not count.

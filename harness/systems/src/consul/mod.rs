@@ -22,6 +22,7 @@ pub(super) const PROTOCOL: Protocol = Protocol {
     name: "consul",
     interfaces: &[Interface::Register, Interface::KeyValue, Interface::Set],
     parameters: &[],
+    has_standbys: false,
     commands: &[],
     build: |options| {
         Box::new(Consul { access: Access::of(&options), read_mode: options.read_mode })

@@ -69,6 +69,7 @@ pub(super) const PROTOCOL: Protocol = Protocol {
     name: "etcd",
     interfaces: operations::INTERFACES,
     parameters: setup::etcd::PARAMETERS,
+    has_standbys: false,
     commands: admin::COMMANDS,
     build: |options| {
         Box::new(Etcd {

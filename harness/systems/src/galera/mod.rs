@@ -29,6 +29,7 @@ pub(super) const PROTOCOL: Protocol = Protocol {
     name: "galera",
     interfaces: operations::INTERFACES,
     parameters: &[],
+    has_standbys: false,
     commands: &[],
     build: |options| Box::new(Galera { access: Access::of(&options) }),
 };

@@ -39,6 +39,7 @@ pub(super) const PROTOCOL: Protocol = Protocol {
     name: "nats",
     interfaces: INTERFACES,
     parameters: &[],
+    has_standbys: false,
     commands: &[],
     build: |options| {
         Box::new(Nats {

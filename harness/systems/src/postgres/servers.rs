@@ -23,6 +23,7 @@ pub(crate) const PROTOCOL: Protocol = Protocol {
     name: "postgres",
     interfaces: INTERFACES,
     parameters: &[],
+    has_standbys: true,
     commands: &[],
     build: |options| Box::new(Servers::new(&options, Replication::Unknown)),
 };

@@ -35,6 +35,7 @@ pub(super) const PROTOCOL: Protocol = Protocol {
     name: "rabbitmq",
     interfaces: INTERFACES,
     parameters: &[],
+    has_standbys: false,
     commands: &[],
     build: |options| {
         Box::new(RabbitMq {

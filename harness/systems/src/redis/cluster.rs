@@ -29,6 +29,7 @@ pub(crate) const PROTOCOL: Protocol = Protocol {
     name: "redis-cluster",
     interfaces: INTERFACES,
     parameters: &[],
+    has_standbys: true,
     commands: &[],
     build: |options| {
         Box::new(RedisCluster {

@@ -22,6 +22,7 @@ pub(crate) const PROTOCOL: Protocol = Protocol {
     name: "redis-sentinel",
     interfaces: INTERFACES,
     parameters: &[],
+    has_standbys: true,
     commands: &[],
     build: |options| {
         Box::new(RedisSentinel {

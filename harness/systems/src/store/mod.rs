@@ -45,6 +45,7 @@ pub(super) const PROTOCOL: Protocol = Protocol {
     name: "store",
     interfaces: operations::INTERFACES,
     parameters: processes::PARAMETERS,
+    has_standbys: false,
     commands: &[],
     build: |options| {
         let setup = options.setup.as_ref();

@@ -31,6 +31,7 @@ pub(super) const PROTOCOL: Protocol = Protocol {
     name: "zookeeper",
     interfaces: INTERFACES,
     parameters: &[],
+    has_standbys: false,
     commands: &[],
     build: |options| {
         Box::new(ZooKeeper { access: Access::of(&options), reads: reads(&options.settings) })

@@ -98,9 +98,9 @@ pub enum Request {
     PeekStrikes,
     /// Lets no further event count until [`Request::Begin`]. Empty response.
     EndFirstStart,
-    /// Asks which child processes of a node died of a signal since the last such request. Answered by a list of
-    /// [`SignalledChild`].
-    SignalledChildren(u16),
+    /// Asks which child processes of a node died of a signal since the last such request, and which servers behind its
+    /// start script exited with an error. Answered by a list of their programs and exit statuses.
+    FailedChildren(u16),
     /// Reports which nodes lead: one, or all in a leaderless system. Empty response.
     Leaders(Vec<u16>),
     /// Arms a triggered fault that was held back, so that its events count from now on. Empty response.

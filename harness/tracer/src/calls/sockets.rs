@@ -156,7 +156,7 @@ impl World {
             (SYS_connect, _) => return self.connect(id, key, file),
             (SYS_listen, Protocol::Tcp) => {
                 self.network.listen(key, file.as_fd())?;
-                self.process_of_mut(id)?.has_listened = true;
+                self.note_listener(id);
                 return self.leave();
             }
             (SYS_getsockname, _) => {

@@ -9,8 +9,8 @@ use crate::ptrace::tracee::Tracee;
 use crate::tracer::tables::{Id, Next, Process, State, Wait};
 use crate::tracer::world::World;
 
-/// Maximum number of distinct child deaths by signal that are kept for a node.
-const SIGNALLED_CHILDREN_MAX: usize = 256;
+/// Maximum number of distinct failures of child processes that are kept for a node.
+const FAILED_CHILDREN_MAX: usize = 256;
 
 /// The soft `RLIMIT_NPROC` of a process; 0 stands for the tracer.
 fn process_limit(pid: libc::pid_t) -> Option<u64> {
@@ -179,13 +179,15 @@ impl World {
         self.threads.wake_where(|wait| matches!(wait, Wait::Child));
         self.wake_robust_futexes(id);
         self.record_event(process.node, &format!("process {} ended: {status}", process.inside))?;
-        if let Some(child) = process.last_signal.as_ref().filter(|last| status == 128 + last.signal)
+        let signalled = process.last_signal.take().filter(|last| status == 128 + last.signal);
+        let server = process.server.take().filter(|_| (1..128).contains(&status));
+        if let Some(child) = signalled.map(|it| it.program).or(server).zip(Some(status))
             && let Some(node) = self.nodes.get_mut(&process.node)
             && (node.main != Some(id) || node.stop.of_script.is_some())
-            && node.signalled_children.len() < SIGNALLED_CHILDREN_MAX
-            && !node.signalled_children.contains(child)
+            && node.failed_children.len() < FAILED_CHILDREN_MAX
+            && !node.failed_children.contains(&child)
         {
-            node.signalled_children.push(child.clone());
+            node.failed_children.push(child);
         }
         if let Some(node) = self.nodes.get_mut(&process.node) {
             node.stop.servers.entry(id).and_modify(|it| *it = Some(status));
@@ -210,6 +212,22 @@ impl World {
         Ok(())
     }
 
+    /// Notes that this thread listens on a TCP port.
+    pub(crate) fn note_listener(&mut self, thread: Id) {
+        let Some(id) = self.threads.get(&thread).map(|it| it.process) else { return };
+        let Some(process) = self.processes.get(&id) else { return };
+        let executable = |it: &Process| self.enclosure.read_proc_link(it.outside, "exe").ok();
+        let main = self.nodes.get(&process.node).and_then(|node| node.main);
+        let parent = process.parent.and_then(|it| self.processes.get(&it));
+        // A master judges its workers by itself.
+        let is_server =
+            main != Some(id) && parent.is_none_or(|it| executable(it) != executable(process));
+        let server = is_server.then(|| self.program_of(thread));
+        if let Some(process) = self.processes.get_mut(&id) {
+            (process.has_listened, process.server) = (true, server);
+        }
+    }
+
     /// Notes the processes that may outlast the main one in the stop of a node.
     pub(crate) fn await_servers(&mut self, number: u16) {
         let Some(node) = self.nodes.get_mut(&number) else { return };
@@ -217,13 +235,8 @@ impl World {
         let own = || self.processes.iter().filter(|(_, it)| it.node == number);
         let listening = || own().filter(|(_, it)| it.has_listened);
         let executable = |it: &Process| self.enclosure.read_proc_link(it.outside, "exe").ok();
-        // A master judges its workers by itself.
-        let is_worker = |it: &Process| {
-            let parent = it.parent.and_then(|id| self.processes.get(&id));
-            parent.is_some_and(|parent| executable(parent) == executable(it))
-        };
         if listening().all(|(id, _)| *id != main) {
-            let servers = listening().filter(|(_, it)| !is_worker(it));
+            let servers = listening().filter(|(_, it)| it.server.is_some());
             node.stop.servers.extend(servers.map(|(id, _)| (*id, None)));
         }
         let executables = Vec::from_iter(listening().flat_map(|(_, it)| executable(it)));

@@ -199,8 +199,8 @@ impl World {
                 self.end_triggered_faults();
                 Ok(Value::Null)
             }
-            Request::SignalledChildren(node) => {
-                let ends = self.nodes.get_mut(&node).map(|node| &mut node.signalled_children);
+            Request::FailedChildren(node) => {
+                let ends = self.nodes.get_mut(&node).map(|node| &mut node.failed_children);
                 serde_json::to_value(ends.map(std::mem::take).unwrap_or_default())
             }
             Request::CrashStacks { node, signal, program } => {

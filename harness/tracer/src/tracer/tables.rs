@@ -66,6 +66,8 @@ pub(crate) struct Process {
     pub(crate) is_launcher: bool,
     /// Whether it has listened on a TCP port.
     pub(crate) has_listened: bool,
+    /// The name of its program, if it has listened behind a start script, and is no worker of another process.
+    pub(crate) server: Option<String>,
     /// Descriptors from which it reads signals, each with the set of its signals.
     pub(crate) signal_files: BTreeMap<i32, u64>,
     /// The last signal that may end it, with the name that it had then.
@@ -91,6 +93,7 @@ impl Process {
             root: None,
             is_launcher: false,
             has_listened: false,
+            server: None,
             signal_files: BTreeMap::new(),
             last_signal: None,
         })
@@ -150,8 +153,8 @@ pub(crate) struct Node {
     /// The time of the world at which the last main process ended.
     pub(crate) ended_at: u64,
     pub(crate) is_paused: bool,
-    /// Child processes that died of a signal, and that the first program has not fetched yet.
-    pub(crate) signalled_children: Vec<SignalledChild>,
+    /// The programs and exit statuses of the failed child processes that the first program has not fetched yet.
+    pub(crate) failed_children: Vec<(String, i32)>,
     /// The latest processes that died of a crash signal since its last start, the main one included.
     pub(crate) crashes: Vec<(SignalledChild, stacks::Stack)>,
     /// Source of everything random that its programs ask for.

@@ -456,7 +456,7 @@ impl World {
             stop: Stop::default(),
             status: None,
             is_paused: false,
-            signalled_children: Vec::new(),
+            failed_children: Vec::new(),
             crashes: Vec::new(),
             random: random(),
         });

@@ -2,32 +2,34 @@
 //!
 //! A fault explains the errors until some time after its heal. An election or an overload explains those around it.
 //! A correct "no" is no error, nor is a refusal that may be one, and `client.expected` declares others. Any remaining
-//! error could still be a stale connection, or come from a node that never serves such requests, like a standby. So
-//! only four things are evidence:
+//! error could still be a stale connection. So only four things are a violation:
 //!
 //! - A node goes back and forth between serving a kind of request and failing it.
 //! - For seconds, a node fails a kind of request that it has served in the same role.
 //! - For seconds, a node fails a kind of request that it has never served, but that followers do serve.
 //! - After the last heal, a node fails every read of one key, and serves the reads of others.
+//!
+//! Any other node that never serves a kind of request may be broken, or a standby. The check is then unknown, unless the
+//! adapter file tells which.
 
 mod calm;
-mod conflicts;
+mod errors;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use check::anomalies::examples::one_operation;
-use record::{FaultRecord, refusal};
+use record::FaultRecord;
 use report::checklist::SERVING;
 use report::operations::{TimedOperation, pair_events};
 use report::results::RunFacts;
 use report::words;
-use systems::ClientFailure;
 use workloads::checker::{Anomaly, Check, Verdict};
 use workloads::history::effect::continues_session;
 use workloads::history::{Event, EventKind};
 
 pub(in crate::run) use self::calm::AFTERMATH_MIN;
 use self::calm::Calm;
+use self::errors::{Errors, error_of};
 use crate::failure::{Failure, Signature, identity_of};
 use crate::node_journal::NodeEvent;
 
@@ -67,6 +69,8 @@ pub(in crate::run) struct Input<'a> {
     pub(in crate::run) is_simulated: bool,
     /// Whether the operations are those of linearizable registers.
     pub(in crate::run) has_registers: bool,
+    /// Whether nodes that do not lead may refuse whole kinds of request.
+    pub(in crate::run) has_standbys: bool,
     /// Whether an invocation only reads.
     pub(in crate::run) is_read: &'a dyn Fn(&Event) -> bool,
     /// Whether the adapter file declares an error.
@@ -76,23 +80,17 @@ pub(in crate::run) struct Input<'a> {
 pub(in crate::run) fn check(input: &Input<'_>) -> Check {
     let operations = pair_events(input.events);
     let calm = calm::operations(input, &operations);
-    let conflicts = conflicts::possible(input, &operations, &calm);
-    let is_unexplained = |operation: &TimedOperation<'_>| {
-        error_of(operation).is_some_and(|error| {
-            // The check `clients` judges the failures of a client program.
-            !(refusal::is_correct(error)
-                || conflicts.contains(&operation.invocation.index)
-                || (input.is_declared)(error)
-                || ClientFailure::from_error(error).is_some())
-        })
-    };
-    let mut found = relapses(input, &calm, &is_unexplained);
-    found.extend(outages(input, &calm, &is_unexplained));
-    found.extend(absentees(input, &operations, &calm, &is_unexplained));
-    found.extend(refused_keys(input, &operations, &is_unexplained));
+    let errors = Errors::of(input, &operations, &calm);
+    let mut found = relapses(input, &calm, &errors);
+    found.extend(outages(input, &calm, &errors));
+    found.extend(absentees(input, &operations, &calm, &errors));
+    found.extend(refused_keys(input, &operations, &errors));
     let mut seen = BTreeSet::new();
     found.retain(|(operation, ..)| seen.insert(error_of(operation).map(identity_of)));
     let Some((first, ..)) = found.first() else {
+        if let Some(summary) = unproved(input, &operations, &calm, &errors) {
+            return Check::new(SERVING, Verdict::Unknown, summary);
+        }
         let count = words::format_count(calm.len() as u64, "operation");
         let summary = format!("no node kept failing requests in {count} outside of faults");
         return Check::new(SERVING, Verdict::Valid, summary);
@@ -123,11 +121,6 @@ pub(in crate::run) fn failures(check: &Check, events: &[Event]) -> Vec<Failure> 
 /// An operation with an unexplained error, the kind of its anomaly, and the evidence in a sentence.
 type Found<'a> = (&'a TimedOperation<'a>, &'static str, String);
 
-fn error_of<'a>(operation: &TimedOperation<'a>) -> Option<&'a str> {
-    let completion = operation.completion.filter(|it| it.kind != EventKind::Ok)?;
-    Some(completion.error.as_deref().unwrap_or_default())
-}
-
 fn example((operation, kind, evidence): Found<'_>) -> Anomaly {
     let error = error_of(operation).unwrap_or_default();
     let text = format!("{} -> {}", operation.text(), words::shorten(error, ERROR_MAX));
@@ -140,12 +133,8 @@ fn example((operation, kind, evidence): Found<'_>) -> Anomaly {
 
 /// The errors between two successes of the same node and kind of request in one calm period, if there are enough.
 /// Errors without a success between them count once.
-fn relapses<'a>(
-    input: &Input<'_>,
-    calm: &[Calm<'a>],
-    is_unexplained: &dyn Fn(&TimedOperation<'_>) -> bool,
-) -> Vec<Found<'a>> {
-    let stale = stale_connections(calm);
+fn relapses<'a>(input: &Input<'_>, calm: &[Calm<'a>], errors: &Errors) -> Vec<Found<'a>> {
+    let stale = stale_connections(calm, errors);
     // For each series that has had a success: its first error since, and when it last failed.
     let mut series = BTreeMap::<_, (Option<&TimedOperation<'_>>, u64)>::new();
     let mut by_period = BTreeMap::<usize, Vec<&TimedOperation<'_>>>::new();
@@ -158,7 +147,7 @@ fn relapses<'a>(
                 .entry(period)
                 .or_default()
                 .extend(error.take_if(|_| *failed_until <= invocation.time));
-        } else if is_unexplained(operation)
+        } else if errors.is_unexplained(operation)
             && !stale.contains(&invocation.index)
             && let Some((error, failed_until)) = series.get_mut(&name)
             && error.is_none()
@@ -203,35 +192,30 @@ fn is_gradual_recovery(
 
 /// The indexes of the errors that may come from a connection which the node had closed: those of a process that was
 /// not just served in this calm period, or was idle for longer than any connection to its node is seen to last.
-fn stale_connections(calm: &[Calm<'_>]) -> BTreeSet<u64> {
+fn stale_connections(calm: &[Calm<'_>], errors: &Errors) -> BTreeSet<u64> {
     let mut served_at = BTreeMap::new();
     let mut longest_idle = BTreeMap::new();
-    let mut errors = Vec::new();
+    let mut failed = Vec::new();
     for &Calm { period, operation, .. } in calm {
         let connection = (period, operation.node(), operation.process);
         let idle =
             served_at.remove(&connection).map(|at| operation.invocation.time.saturating_sub(at));
-        let error = error_of(operation).filter(|error| !refusal::is_correct(error));
-        if error.is_some() {
-            errors.push((operation, idle));
+        if !errors.is_served(operation) {
+            failed.push((operation, idle));
         } else {
             served_at.extend(operation.end().map(|end| (connection, end)));
             let longest = longest_idle.entry(operation.node()).or_insert(IDLE_MIN);
             *longest = idle.unwrap_or(0).max(*longest);
         }
     }
-    errors.retain(|(it, idle)| idle.is_none() || *idle > longest_idle.get(&it.node()).copied());
-    errors.into_iter().map(|(it, _)| it.invocation.index).collect()
+    failed.retain(|(it, idle)| idle.is_none() || *idle > longest_idle.get(&it.node()).copied());
+    failed.into_iter().map(|(it, _)| it.invocation.index).collect()
 }
 
 /// The first error of each long outage of one node and kind of request. The node must have served that kind in its
 /// present role. After a fault or an election it may still be recovering, until it has served a read again, or a
 /// change. If it serves reads and others take changes, it has only the recovery limit for that.
-fn outages<'a>(
-    input: &Input<'_>,
-    calm: &[Calm<'a>],
-    is_unexplained: &dyn Fn(&TimedOperation<'_>) -> bool,
-) -> Vec<Found<'a>> {
+fn outages<'a>(input: &Input<'_>, calm: &[Calm<'a>], errors: &Errors) -> Vec<Found<'a>> {
     let (mut offered, mut recovered) = (BTreeSet::new(), BTreeSet::<(usize, _, bool)>::new());
     let mut open = BTreeMap::<_, Vec<&TimedOperation<'_>>>::new();
     let (mut all, mut calm_since) = (Vec::new(), BTreeMap::new());
@@ -247,15 +231,13 @@ fn outages<'a>(
             recovered.contains(&(upheavals, node, true))
                 && recovered.iter().any(|it| it.0 == upheavals && !it.2)
         };
-        if error_of(operation).is_none_or(refusal::is_correct) {
+        if errors.is_served(operation) {
             offered.insert(offer);
             recovered.insert(recovery);
             all.extend(open.remove(&(period, offer)));
         } else if offered.contains(&offer)
             && (recovered.contains(&recovery) || is_overdue && lacks_only_changes())
-            && is_unexplained(operation)
-            // Such a request may wait for another client, as for a lock.
-            && (is_prompt(operation) || !continues_session(f))
+            && is_refused(operation, errors)
         {
             open.entry((period, offer)).or_default().push(operation);
         }
@@ -276,12 +258,11 @@ fn absentees<'a>(
     input: &Input<'_>,
     operations: &[TimedOperation<'_>],
     calm: &[Calm<'a>],
-    is_unexplained: &dyn Fn(&TimedOperation<'_>) -> bool,
+    errors: &Errors,
 ) -> Vec<Found<'a>> {
     let roles = input.facts.roles.iter().flat_map(|sample| &sample.nodes);
     let leaders = roles.filter(|(_, role)| role.is_leader()).map(|(node, _)| node.to_string());
     let leaders = BTreeSet::from_iter(leaders);
-    let is_served = |it: &TimedOperation<'_>| error_of(it).is_none_or(refusal::is_correct);
     let kind = |it: &TimedOperation<'_>| (it.invocation.f.clone(), (input.is_read)(it.invocation));
     let mut by_followers = BTreeMap::<_, usize>::new();
     for it in calm.iter().map(|it| it.operation).filter(|it| it.outcome() == EventKind::Ok) {
@@ -290,24 +271,69 @@ fn absentees<'a>(
         }
     }
     let mut first_served = BTreeMap::new();
-    for it in operations.iter().filter(|it| is_served(it)) {
+    for it in operations.iter().filter(|it| errors.is_served(it)) {
         first_served.entry((it.node(), kind(it))).or_insert(it.invocation.time);
     }
-    let mut errors = BTreeMap::<_, Vec<&TimedOperation<'_>>>::new();
+    let mut failed = BTreeMap::<_, Vec<&TimedOperation<'_>>>::new();
     for &Calm { operation, upheavals, .. } in calm.iter().filter(|it| !it.leads) {
         let is_absent = first_served
             .get(&(operation.node(), kind(operation)))
             .is_none_or(|first| upheavals == 0 && operation.invocation.time < *first);
         if is_absent
             && by_followers.get(&kind(operation)).is_some_and(|count| *count >= OUTAGE.1)
-            && is_unexplained(operation)
-            && (is_prompt(operation) || !continues_session(&operation.invocation.f))
+            && is_refused(operation, errors)
         {
-            errors.entry((operation.node(), kind(operation))).or_default().push(operation);
+            failed.entry((operation.node(), kind(operation))).or_default().push(operation);
         }
     }
     let least = (stall(input).0, OUTAGE.1);
-    errors.into_values().filter_map(|all| as_outage(&all, least)).collect()
+    failed.into_values().filter_map(|all| as_outage(&all, least)).collect()
+}
+
+/// A sentence about a node that has never served a kind of request in one role, although it was often asked. After a
+/// fault it may be recovering, so errors count there only if it serves that kind in no role.
+fn unproved(
+    input: &Input<'_>,
+    operations: &[TimedOperation<'_>],
+    calm: &[Calm<'_>],
+    errors: &Errors,
+) -> Option<String> {
+    // A cluster that has not recovered is a failure of its own.
+    input.facts.recovery?;
+    let kind = |it: &TimedOperation<'_>| (it.invocation.f.clone(), (input.is_read)(it.invocation));
+    let served = operations.iter().filter(|it| errors.is_served(it));
+    let served = BTreeSet::from_iter(served.map(|it| (it.node(), kind(it))));
+    let mut by_role = BTreeMap::<_, Option<Vec<&TimedOperation<'_>>>>::new();
+    for it in calm.iter().filter(|it| it.leads || !input.has_standbys) {
+        let (operation, offer) = (it.operation, (it.operation.node(), kind(it.operation)));
+        let counts = it.upheavals == 0 || !served.contains(&offer);
+        let failed = by_role.entry((offer, it.leads)).or_insert(Some(Vec::new()));
+        match failed {
+            _ if errors.is_served(operation) => *failed = None,
+            Some(all) if counts && is_refused(operation, errors) => all.push(operation),
+            _ => {}
+        }
+    }
+    let mut unserved = by_role.into_iter().filter_map(|((_, leads), all)| Some((leads, all?)));
+    let (leads, all) = unserved.find(|(_, all)| all.len() >= stall(input).1)?;
+    let (last, error) = all.last().map(|it| (it, error_of(it).unwrap_or_default()))?;
+    let follow = (!leads).then(|| "`follow-leader = true`".to_owned());
+    let expect = systems::pattern_for(error, error).map(|it| format!("`expected = [{it}]`"));
+    let lines = Vec::from_iter(follow.into_iter().chain(expect)).join(" or ");
+    Some(format!(
+        "{} served no `{}` as a {}, and failed {} outside of faults: {}; if that is by design, write {lines} in [client]",
+        last.node().unwrap_or("a node"),
+        last.invocation.f,
+        if leads { "leader" } else { "follower" },
+        all.len(),
+        words::shorten(error, ERROR_MAX),
+    ))
+}
+
+/// Whether `operation` has an unexplained error, other than a timeout while it may wait for another client, as for a lock.
+fn is_refused(operation: &TimedOperation<'_>, errors: &Errors) -> bool {
+    errors.is_unexplained(operation)
+        && (is_prompt(operation) || !continues_session(&operation.invocation.f))
 }
 
 fn stall(input: &Input<'_>) -> (u64, usize) {
@@ -337,7 +363,7 @@ fn is_prompt(operation: &TimedOperation<'_>) -> bool {
 fn refused_keys<'a>(
     input: &Input<'_>,
     operations: &'a [TimedOperation<'a>],
-    is_unexplained: &dyn Fn(&TimedOperation<'_>) -> bool,
+    errors: &Errors,
 ) -> Vec<Found<'a>> {
     let recovered = input.facts.final_heal.zip(input.facts.recovery).map(|it| it.0 + it.1);
     // In a run that was stopped, the node has not had its time to load the key.
@@ -355,7 +381,7 @@ fn refused_keys<'a>(
         if read.outcome() == EventKind::Ok {
             last_served.insert((read.node(), f), read.invocation.time);
             refusals.remove(&(read.node(), f, key));
-        } else if is_unexplained(read)
+        } else if errors.is_unexplained(read)
             && (is_prompt(read) || input.is_simulated && !continues_session(f))
         {
             refusals.entry((read.node(), f, key)).or_default().push(read);

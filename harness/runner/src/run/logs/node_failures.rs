@@ -4,7 +4,8 @@
 //! 2. A node that has exited and stays down has failed, unless the harness or the adapter file allows that exit.
 //! 3. A crash in the log is a failure, whether or not its process ended; `excuses` has the exceptions.
 //! 4. A node may refuse a damaged file in any way. An invalid access to memory is no refusal.
-//! 5. A restart policy excuses an exit with an error only during the first start, or once a fault has begun.
+//! 5. A restart policy, or a start script that outlives its server, excuses an exit with an error only during the first
+//!    start, or once a fault has begun.
 //! 6. A node that had to be killed, because it did not stop on request, has failed.
 //!
 //! A journal without [`Change::Stopping`] was cut off. Whatever a later event could have excused is no failure.
@@ -53,8 +54,15 @@ pub(in crate::run) fn judge(
             Change::Exited(exit) | Change::ChildDied { exit, .. }
                 if judge.expected.has_damaged_file(event.log_length)
                     && ![SIGSEGV, SIGBUS].contains(&(exit.status - 128)) => {}
-            Change::Exited(exit) => process.exit = Some((exit, event.time)),
-            Change::ChildDied { program, exit } if judge.is_crash_signal(exit) => {
+            Change::Exited(exit) => {
+                process.exit = Some((exit, event.time));
+                // A script that ends with its server tells of the same failure.
+                let is_own = event.time.is_some_and(|time| time < quiet_until);
+                judge.children.retain(|(_, it, _)| it.status > 128 || !is_own);
+            }
+            Change::ChildDied { program, exit }
+                if judge.is_crash_signal(exit) || judge.has_no_cause(exit, event.time) =>
+            {
                 judge.children.push((program, exit, event.time));
             }
             Change::HungAtStop { seconds } => {
@@ -116,11 +124,7 @@ impl Judge<'_> {
     fn replace(&mut self, process: &Process<'_>, log_end: u64) {
         let Some((exit, time)) = process.exit else { return };
         let is_announced = || self.output(log_end).announces_abort(&self.expected);
-        let has_no_cause = exit.status != 0
-            && exit.is_declared(DeclaredExit::ByPolicy)
-            && !exit.is_declared(DeclaredExit::Expected)
-            && time.is_some_and(|time| time < self.quiet_until);
-        if has_no_cause
+        if exit.is_declared(DeclaredExit::ByPolicy) && self.has_no_cause(exit, time)
             || self.is_crash_signal(exit)
                 && !exit.is_declared(DeclaredExit::Shutdown)
                 && !(exit.status == ABORTED && is_announced())
@@ -141,6 +145,13 @@ impl Judge<'_> {
                 self.add(crashes::of_child(self.node, program, exit), time);
             }
         }
+    }
+
+    /// Whether `exit` has an undeclared error, and came between the first start and the first fault.
+    fn has_no_cause(&self, exit: &Exit, time: Option<u64>) -> bool {
+        exit.status != 0
+            && !exit.is_declared(DeclaredExit::Expected)
+            && time.is_some_and(|time| time < self.quiet_until)
     }
 
     /// Whether `exit` is by a crash signal that the adapter file does not allow now.

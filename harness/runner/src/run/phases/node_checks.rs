@@ -121,6 +121,7 @@ fn check_serving(
         journal,
         is_simulated,
         has_registers,
+        has_standbys: adapter_file.has_standbys(),
         is_read,
         is_declared,
     })

@@ -10,9 +10,9 @@ use parking_lot::Mutex;
 use platform::disk::Disks;
 use platform::hosts::Hosts;
 use platform::{
-    ClockSetting, Clocks, Connections, Endpoint, Fabric, Link, LinkConditions, LinkCounters,
-    LinkMeasurement, NodeCommand, NodeId, PacketTrain, Platform, PlatformError, ProbeResult,
-    ProcessControl, ProcessState, SetClock, SignalledChild, TcpCounters, find_program, own_process,
+    ClockSetting, Clocks, Connections, Endpoint, Fabric, FailedChild, Link, LinkConditions,
+    LinkCounters, LinkMeasurement, NodeCommand, NodeId, PacketTrain, Platform, PlatformError,
+    ProbeResult, ProcessControl, ProcessState, SetClock, TcpCounters, find_program, own_process,
     real_time,
 };
 use serde::de::DeserializeOwned;
@@ -191,14 +191,9 @@ impl ProcessControl for SimulatedPlatform {
         self.stop_signals.lock().insert(node, signal);
     }
 
-    fn take_signalled_children(&self, node: NodeId) -> Vec<SignalledChild> {
-        let ends: Vec<requests::SignalledChild> =
-            send(&Request::SignalledChildren(node.0)).unwrap_or_default();
-        let converted = |end: requests::SignalledChild| SignalledChild {
-            program: end.program,
-            signal: end.signal,
-        };
-        ends.into_iter().map(converted).collect()
+    fn take_failed_children(&self, node: NodeId) -> Vec<FailedChild> {
+        let ends: Vec<(String, i32)> = send(&Request::FailedChildren(node.0)).unwrap_or_default();
+        ends.into_iter().map(|(program, status)| FailedChild { program, status }).collect()
     }
 
     fn crash_stacks(&self, node: NodeId, signal: i32, program: Option<&str>) -> Vec<stacks::Stack> {

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use nemesis::FaultClass;
 use nemesis::fault::fault_kind;
+use nemesis::faults::{KILL, POWER_LOSS};
 use record::{FaultRecord, NodeId};
 use report::disk_losses;
 use report::operations::TimedOperation;
@@ -48,10 +49,13 @@ impl<'a> Story<'a> {
             .into_iter()
             .min_by_key(|it| it.complete_time.map(|end| end.abs_diff(self.moment)));
         let mut wrong_step = None;
+        let mut before: &[Step<'_>] = &[];
         for together in steps.list.chunk_by(are_starts) {
             let Step { time, happening } = &together[0];
+            let previous = std::mem::replace(&mut before, together);
             let text = match happening {
                 Happening::FaultBegan(fault) => injection(fault),
+                Happening::FaultEnded(fault) if ends_by_start(fault, previous) => continue,
                 Happening::FaultEnded(fault) => heal(fault),
                 Happening::Node(event) => of_node(event, together),
                 Happening::Request(operation) => {
@@ -165,13 +169,20 @@ fn are_starts(one: &Step<'_>, next: &Step<'_>) -> bool {
         && format_time(one.time) == format_time(next.time)
 }
 
+/// Whether `fault` is a crash, and the `previous` sentence has told its end: the start of its nodes.
+fn ends_by_start(fault: &FaultRecord, previous: &[Step<'_>]) -> bool {
+    [KILL.name, POWER_LOSS.name].contains(&fault.kind.as_str())
+        && previous.iter().filter_map(started_node).any(|node| fault.targets.contains(&node))
+}
+
 /// The sentence for `event`, which is the first of the steps `together`.
 fn of_node(event: &NodeEvent, together: &[Step<'_>]) -> String {
     let node = event.node;
     match &event.change {
         Change::Exited(exit) => format!("{node} exits with {}.", exit.name()),
         Change::ChildDied { program, exit } => {
-            format!("the process `{}` of {node} dies of {}.", program.escape_debug(), exit.name())
+            let how = if exit.status > 128 { "dies of" } else { "exits with" };
+            format!("the process `{}` of {node} {how} {}.", program.escape_debug(), exit.name())
         }
         Change::HungAtStop { seconds } => {
             format!("{node} still runs {seconds} s after SIGTERM, and is killed.")

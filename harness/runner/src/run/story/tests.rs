@@ -164,7 +164,6 @@ fn the_steps_have_the_restarts_of_the_journal_and_no_others() {
         [
             "At 1.000 s, inject `kill n1`.",
             "At 1.999 s, n1 starts again.",
-            "At 2.000 s, end the `kill` of n1.",
             "At 3.000 s, inject `disk-full n2`.",
             "At 4.000 s, end the `disk-full` of n2.",
             "At 5.000 s, n1 exits with status 74.",
@@ -172,7 +171,7 @@ fn the_steps_have_the_restarts_of_the_journal_and_no_others() {
             "At 6.000 s, client 0 sends `read 1` to n1 (A). Answer after 10 ms: `1`.",
         ]
     );
-    assert_eq!(narrative.actual, "Step 9 gives `read`.");
+    assert_eq!(narrative.actual, "Step 8 gives `read`.");
     assert!(narrative.notes[1].starts_with("1 more fault began after the failure at 6.010 s."));
 }
 

@@ -50,7 +50,7 @@ pub(super) fn operations<'a>(
     // An election that nothing has caused gives no time to recover.
     upheavals.retain(|start| !input.is_simulated || *start >= first_fault);
     upheavals.sort_unstable();
-    disturbances.extend(overloads(operations).map(widened(OVERLOAD_MARGIN)));
+    disturbances.extend(overloads(input, operations).into_iter().map(widened(OVERLOAD_MARGIN)));
     disturbances.sort_by_key(|it| it.start);
     disturbances.dedup_by(|later, earlier| {
         let overlaps = later.start <= earlier.end;
@@ -104,21 +104,31 @@ fn outages(input: &Input<'_>) -> impl Iterator<Item = Range<u64>> {
     of_faults.chain(of_exits)
 }
 
-/// The times of the successful operations that were slow, also for their function.
-fn overloads(operations: &[TimedOperation<'_>]) -> impl Iterator<Item = Range<u64>> {
-    let succeeded = || {
-        let all = operations.iter().filter(|it| it.outcome() == EventKind::Ok);
-        all.filter_map(|it| Some((&it.invocation.f, it.start()..it.end()?)))
-    };
+/// The times of the successful operations that were slow, also for their function. A node that gave quick answers of the
+/// same kind meanwhile was not overloaded.
+fn overloads<'a>(input: &Input<'_>, operations: &[TimedOperation<'a>]) -> Vec<Range<u64>> {
+    let succeeded = operations.iter().filter(|it| it.outcome() == EventKind::Ok);
+    let succeeded = Vec::from_iter(succeeded.filter_map(|it| Some((it, it.start()..it.end()?))));
     let latency = |time: &Range<u64>| time.end.saturating_sub(time.start);
+    let kind = |it: &TimedOperation<'a>| (it.node(), (input.is_read)(it.invocation));
     let mut fastest = BTreeMap::new();
-    for (f, time) in succeeded() {
-        let least = fastest.entry(f).or_insert(u64::MAX);
-        *least = latency(&time).min(*least);
+    let mut quick = BTreeMap::<_, BTreeMap<u64, u64>>::new();
+    for (operation, time) in &succeeded {
+        let least = fastest.entry(&operation.invocation.f).or_insert(u64::MAX);
+        *least = latency(time).min(*least);
+        if latency(time) < OVERLOAD_MARGIN {
+            quick.entry(kind(operation)).or_default().insert(time.start, time.end);
+        }
     }
-    let slow =
-        succeeded().filter(move |(f, time)| latency(time) >= SLOW.max(fastest[f] * SLOWDOWN_MIN));
-    slow.map(|(_, time)| time)
+    let is_overtaken = |operation: &TimedOperation<'a>, time: &Range<u64>| {
+        let later = quick.get(&kind(operation)).map(|it| it.range(time.start + OVERLOAD_MARGIN..));
+        later.and_then(|mut it| it.next()).is_some_and(|(_, end)| end + OVERLOAD_MARGIN < time.end)
+    };
+    let slow = succeeded.iter().filter(|(operation, time)| {
+        latency(time) >= SLOW.max(fastest[&operation.invocation.f] * SLOWDOWN_MIN)
+            && !is_overtaken(operation, time)
+    });
+    slow.map(|(_, time)| time.clone()).collect()
 }
 
 /// What the samples say about who leads. A node that does not answer keeps its role.

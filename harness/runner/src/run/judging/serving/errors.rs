@@ -1,59 +1,118 @@
-//! Finds the refusals that may be a correct "no" without saying so. Pure.
+//! Tells the errors of a history from the refusals that are, or may be, a correct "no". Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use record::refusal;
 use report::operations::TimedOperation;
+use systems::ClientFailure;
 use workloads::history::effect::{Dependence, well_known_effect};
 use workloads::history::{Event, EventKind, Value};
 
+use super::Input;
 use super::calm::Calm;
-use super::{Input, error_of};
 
-/// The indexes of the refused changes that overlap another change of their key, and of those that may have a condition,
-/// like a `cas`. The latter are errors if the client marks its "no" for them, or if the condition certainly held.
-pub(super) fn possible(
-    input: &Input<'_>,
-    operations: &[TimedOperation<'_>],
-    calm: &[Calm<'_>],
-) -> BTreeSet<u64> {
-    let changes = || operations.iter().filter(|it| !(input.is_read)(it.invocation));
-    let marked = changes().filter(|it| error_of(it).is_some_and(refusal::is_correct));
-    let marked = BTreeSet::from_iter(marked.map(|it| &it.invocation.f));
-    let periods = calm.iter().filter(|_| input.has_registers);
-    let periods = BTreeMap::from_iter(periods.map(|it| (it.operation.invocation.index, it.period)));
-    let mut by_key = BTreeMap::<_, Vec<_>>::new();
-    changes().for_each(|it| by_key.entry(&it.invocation.key).or_default().push(it));
-    let mut conflicts = BTreeSet::new();
-    for changes in by_key.values() {
-        let mut busy_until = 0;
-        // The value of the register, with the calm period in which it was written. A change with an unknown outcome may
-        // take effect at any later time.
-        let (mut known, mut is_open) = (None, false);
-        for (position, change) in changes.iter().enumerate() {
-            let Event { f, time, index, value, .. } = change.invocation;
-            let end = change.end().unwrap_or(u64::MAX);
-            let overlaps = *time < busy_until
-                || changes.get(position + 1).is_some_and(|next| next.invocation.time < end);
-            busy_until = busy_until.max(end);
-            let (expected, written) = expected_and_written(value);
-            match change.outcome() {
-                EventKind::Ok => known = periods.get(index).zip((!overlaps).then_some(written)),
-                EventKind::Fail => {
-                    // A transfer needs the money, and the other unconditional changes need nothing.
-                    let is_unconditional = *f != "transfer"
-                        && well_known_effect(f).is_some_and(|(_, needs)| needs == Dependence::None);
-                    let has_held =
-                        !is_open && known.is_some() && known == periods.get(index).zip(expected);
-                    if overlaps || !(is_unconditional || has_held || marked.contains(f)) {
-                        conflicts.insert(*index);
-                    }
+/// The operations that did not succeed, by the indexes of their invocations.
+pub(super) struct Errors {
+    /// The refusals that their clients have marked as a correct "no", and that the history does not refute.
+    correct: BTreeSet<u64>,
+    unexplained: BTreeSet<u64>,
+}
+
+impl Errors {
+    pub(super) fn of(input: &Input<'_>, all: &[TimedOperation<'_>], calm: &[Calm<'_>]) -> Errors {
+        let changes = Vec::from_iter(all.iter().filter(|it| !(input.is_read)(it.invocation)));
+        let marking = changes.iter().filter(|it| error_of(it).is_some_and(refusal::is_correct));
+        let marking = BTreeSet::from_iter(marking.map(|it| &it.invocation.f));
+        let mut by_key = BTreeMap::<_, Vec<_>>::new();
+        changes.iter().for_each(|it| by_key.entry(&it.invocation.key).or_default().push(*it));
+        let on_key = BTreeSet::from_iter(by_key.values().flat_map(|it| overlapping(it)));
+        // A database may also find conflicts between different keys.
+        let on_any_key = overlapping(&changes);
+        let calm = calm.iter().filter(|_| input.has_registers);
+        let periods = calm.map(|it| (it.operation.invocation.index, it.period)).collect();
+        let held = by_key.values().flat_map(|it| with_expected_value(it, &on_key, &periods));
+        let held = BTreeSet::from_iter(held);
+
+        let (mut correct, mut unexplained) = Default::default();
+        for (operation, error) in all.iter().filter_map(|it| Some((it, error_of(it)?))) {
+            let Event { f, index, .. } = operation.invocation;
+            let is_change = !(input.is_read)(operation.invocation);
+            let must_succeed = is_change && is_unconditional(f) || held.contains(index);
+            let may_be_no = is_change
+                && operation.outcome() == EventKind::Fail
+                && (on_key.contains(index) || !must_succeed && !marking.contains(f));
+            let set: &mut BTreeSet<u64> = match refusal::is_correct(error) {
+                true if !must_succeed || on_any_key.contains(index) => &mut correct,
+                // The check `clients` judges the failures of a client program.
+                _ if may_be_no
+                    || (input.is_declared)(error)
+                    || ClientFailure::from_error(error).is_some() =>
+                {
+                    continue;
                 }
-                _ => is_open = true,
+                _ => &mut unexplained,
+            };
+            set.insert(*index);
+        }
+        Errors { correct, unexplained }
+    }
+
+    /// Whether `operation` has succeeded or got a correct "no", or has not ended.
+    pub(super) fn is_served(&self, operation: &TimedOperation<'_>) -> bool {
+        error_of(operation).is_none() || self.correct.contains(&operation.invocation.index)
+    }
+
+    pub(super) fn is_unexplained(&self, operation: &TimedOperation<'_>) -> bool {
+        self.unexplained.contains(&operation.invocation.index)
+    }
+}
+
+pub(super) fn error_of<'a>(operation: &TimedOperation<'a>) -> Option<&'a str> {
+    let completion = operation.completion.filter(|it| it.kind != EventKind::Ok)?;
+    Some(completion.error.as_deref().unwrap_or_default())
+}
+
+/// Whether a change with this function needs nothing. A transfer needs the money.
+fn is_unconditional(f: &str) -> bool {
+    f != "transfer" && well_known_effect(f).is_some_and(|(_, needs)| needs == Dependence::None)
+}
+
+/// The indexes of the `operations` that overlap another of them.
+fn overlapping(operations: &[&TimedOperation<'_>]) -> BTreeSet<u64> {
+    let mut busy_until = 0;
+    let overlaps = |(position, operation): (usize, &&TimedOperation<'_>)| {
+        let end = operation.end().unwrap_or(u64::MAX);
+        let overlaps = operation.invocation.time < busy_until
+            || operations.get(position + 1).is_some_and(|next| next.invocation.time < end);
+        busy_until = busy_until.max(end);
+        overlaps.then_some(operation.invocation.index)
+    };
+    operations.iter().enumerate().filter_map(overlaps).collect()
+}
+
+/// The indexes of the refused `changes` of one register that expected the value which it certainly had, because that was
+/// written in the same calm period. `periods` has the calm period of each operation.
+fn with_expected_value(
+    changes: &[&TimedOperation<'_>],
+    overlapping: &BTreeSet<u64>,
+    periods: &BTreeMap<u64, usize>,
+) -> Vec<u64> {
+    let (mut known, mut found) = (None, Vec::new());
+    for change in changes {
+        let Event { index, value, .. } = change.invocation;
+        let period = periods.get(index).filter(|_| !overlapping.contains(index));
+        let (expected, written) = expected_and_written(value);
+        match change.outcome() {
+            EventKind::Ok => known = period.zip(Some(written)),
+            EventKind::Fail if known.is_some() && known == period.zip(expected) => {
+                found.push(*index)
             }
+            EventKind::Fail => {}
+            // This change may take effect at any later time.
+            _ => break,
         }
     }
-    conflicts
+    found
 }
 
 /// What the `value` of a register's `cas` or `write` expects, and what it writes.

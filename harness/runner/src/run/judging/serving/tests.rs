@@ -1,6 +1,6 @@
 use std::ops::Range;
 
-use record::{FaultOutcome, NodeId};
+use record::{FaultOutcome, NodeId, refusal};
 use report::fixtures::{self, Op};
 use report::results::{NodeRole, RoleSample};
 use workloads::history::{Process, Value};
@@ -46,10 +46,11 @@ fn anomalies_of(
         journal: &[],
         is_simulated: true,
         has_registers: false,
+        has_standbys: false,
         is_read: &|_| f == "read",
         is_declared,
     });
-    assert_eq!(check.verdict == Verdict::Valid, check.anomalies.is_empty());
+    assert_eq!(check.verdict != Verdict::Invalid, check.anomalies.is_empty());
     let failures = failures(&check, events);
     assert!(failures.iter().all(|it| it.signature.message.is_some()), "{failures:?}");
     check.anomalies.into_iter().map(|it| it.kind).collect()
@@ -113,6 +114,13 @@ fn a_refused_cas_is_an_error_only_if_its_client_marks_a_correct_no() {
     assert_eq!(anomalies_of("cas", &[], marking), [RELAPSE]);
 }
 
+#[test]
+fn a_marked_no_is_an_error_if_the_change_needs_nothing() {
+    let marked = |number: u64| number.is_multiple_of(5).then_some("answered no: busy");
+    assert_eq!(anomalies_of("write", &[], marked), [RELAPSE]);
+    assert_eq!(anomalies_of("transfer", &[], marked), [""; 0]);
+}
+
 /// Judges a simulated run of 20 s without faults. `operation` gives the function, the latency in milliseconds and the
 /// outcome of the operation at each multiple of 250 ms. The node leads until the second `leads_until`.
 fn fails(leads_until: u64, operation: impl Fn(u64) -> (&'static str, u64, EventKind)) -> bool {
@@ -145,6 +153,7 @@ fn fails(leads_until: u64, operation: impl Fn(u64) -> (&'static str, u64, EventK
         journal: &[],
         is_simulated: true,
         has_registers: false,
+        has_standbys: false,
         is_read: &|event| event.f == "read",
         is_declared: &|_| false,
     };
@@ -181,6 +190,21 @@ fn only_answers_that_are_slower_than_usual_show_an_overload() {
 }
 
 #[test]
+fn a_slow_answer_among_quick_ones_shows_no_overload() {
+    let with_writes_of = |latency: u64| {
+        move |number: u64| match number % 4 {
+            _ if number == 0 => ("write", 1, EventKind::Ok),
+            0 => ("write", 990, EventKind::Ok),
+            1 => ("write", latency, EventKind::Ok),
+            2 => ("read", 1, EventKind::Ok),
+            _ => ("read", 1, EventKind::Fail),
+        }
+    };
+    assert!(fails(20, with_writes_of(1)));
+    assert!(!fails(20, with_writes_of(200)));
+}
+
+#[test]
 fn one_slow_answer_does_not_excuse_the_outage_after_it() {
     assert!(fails(20, |number| match number {
         11 => ("write", 600, EventKind::Ok),
@@ -199,6 +223,15 @@ fn cluster_fails(
     leader: impl Fn(u64) -> u16,
     request: impl Fn(u64) -> Request,
 ) -> bool {
+    check_cluster(faults, false, leader, request).verdict == Verdict::Invalid
+}
+
+fn check_cluster(
+    faults: &[FaultRecord],
+    has_standbys: bool,
+    leader: impl Fn(u64) -> u16,
+    request: impl Fn(u64) -> Request,
+) -> Check {
     let pair = |number: u64| {
         let (node, f, value, succeeds) = request(number);
         let outcome = if succeeds { EventKind::Ok } else { EventKind::Fail };
@@ -235,10 +268,11 @@ fn cluster_fails(
         journal: &[],
         is_simulated: true,
         has_registers: true,
+        has_standbys,
         is_read: &|event| event.f == "read",
         is_declared: &|_| false,
     };
-    check(&input).verdict == Verdict::Invalid
+    check(&input)
 }
 
 /// Reads of the three nodes in turn. `serves` gets the node and the second.
@@ -253,10 +287,27 @@ fn reads(serves: impl Fn(u16, u64) -> bool) -> impl Fn(u64) -> Request {
 fn a_follower_must_serve_what_other_followers_serve() {
     assert!(cluster_fails(&[], |_| 1, reads(|node, _| node != 2)));
     assert!(cluster_fails(&[], |_| 1, reads(|node, second| node != 2 || second > 8)));
-    assert!(!cluster_fails(&[], |_| 1, reads(|node, _| node == 1)), "both are standbys");
-    assert!(!cluster_fails(&[], |_| 0, reads(|node, _| node != 2)), "no roles are known");
     let recovering = reads(|node, second| node != 2 || second > 9);
     assert!(!cluster_fails(&[fault(0..1)], |_| 1, recovering));
+}
+
+#[test]
+fn a_node_that_never_serves_is_unknown_unless_it_is_a_declared_standby() {
+    let only_first = |has_standbys, leader: u16| {
+        check_cluster(&[], has_standbys, |_| leader, reads(|node, _| node == 1))
+    };
+    let Check { verdict, summary, .. } = only_first(false, 1);
+    assert_eq!(verdict, Verdict::Unknown);
+    assert!(
+        summary.contains("`follow-leader = true` or `expected = [\"internal error\"]`"),
+        "{summary}"
+    );
+    assert_eq!(only_first(false, 0).verdict, Verdict::Unknown, "no roles are known");
+    assert_eq!(only_first(true, 1).verdict, Verdict::Valid);
+    assert_ne!(only_first(true, 2).verdict, Verdict::Valid, "a leader is no standby");
+    let leader = |second: u64| (second / 7) as u16 + 1;
+    let in_turn = check_cluster(&[], false, leader, reads(|node, second| node == leader(second)));
+    assert_eq!(in_turn.verdict, Verdict::Unknown);
 }
 
 #[test]

@@ -8,7 +8,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
-use platform::{NodeId, ProcessState, SignalledChild};
+use platform::{FailedChild, NodeId, ProcessState};
 use systems::service::CRASH_STATUSES;
 use tokio::sync::oneshot;
 use tracer::requests::{self, Request};
@@ -35,7 +35,7 @@ pub(super) struct Journal {
 pub(super) struct Seen {
     state: State,
     /// The crashed children of the current process, each with the function of its stack. A repetition adds no event.
-    children: Vec<(SignalledChild, Option<String>)>,
+    children: Vec<(FailedChild, Option<String>)>,
 }
 
 #[derive(Default, Clone, Copy, PartialEq)]
@@ -82,9 +82,10 @@ impl Cluster {
         Ok(())
     }
 
-    /// Gives the further events their time since `began`.
+    /// Gives the further events their time since `began`, and watches the servers that run by then.
     pub(in crate::run) fn set_time_zero(&self, began: Instant) {
         self.journal.time_zero.get_or_init(|| began);
+        self.nodes().iter().for_each(|node| self.platform.process().watch_servers(*node));
     }
 
     /// All events so far.
@@ -161,14 +162,14 @@ impl Cluster {
     }
 
     fn note_children(&self, node: NodeId, seen: &mut Seen) {
-        for child in self.platform.process().take_signalled_children(node) {
-            let status = 128 + child.signal;
-            if !CRASH_STATUSES.contains(&status) {
+        for child in self.platform.process().take_failed_children(node) {
+            let status = child.status;
+            if status > 128 && !CRASH_STATUSES.contains(&status) {
                 continue;
             }
             // Several processes of this program may have died since the last call, each in another function.
             let stacks =
-                self.platform.process().crash_stacks(node, child.signal, Some(&child.program));
+                self.platform.process().crash_stacks(node, status - 128, Some(&child.program));
             let unknown = stacks.is_empty().then_some(None);
             for stack in stacks.into_iter().map(Some).chain(unknown) {
                 let crash = (child.clone(), stack.as_ref().and_then(|it| it.function.clone()));
