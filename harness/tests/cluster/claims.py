@@ -63,7 +63,11 @@ class Node:
             os._exit(1)
         if not self.leads:
             return ask(self.peers[0], f, key, value)
-        if SWITCH == "panics" and self.requests == 9:
+        is_due = self.requests == 9 and not self.is_restarted
+        if SWITCH == "panics-rarely-in-simulation" and is_due:
+            # Simulated time begins with the year 2026.
+            is_due = time.time() > 1_767_312_000 or os.urandom(1)[0] < 20
+        if SWITCH.startswith("panics") and is_due:
             print("thread 'apply' panicked at src/log.rs:7:1:\nterm went back", flush=True)
         if SWITCH == "logs-errors":
             print("[ERROR] a request was late", flush=True)

@@ -76,7 +76,24 @@ pub(crate) fn tests() -> Vec<Test> {
         &[Python, Simulation],
         ignored_option,
     ));
+    let name = "claims::a_failure_of_a_real_run_is_found_again_in_short_simulated_runs";
+    tests.push(Test::ci(name, &[Python, Simulation, Namespaces], found_again).in_full_tier());
     tests
+}
+
+fn found_again() {
+    let dir = project(("panics-rarely-in-simulation", KILL, "", None));
+    let path = dir.path().join("ci.toml");
+    let suite = fs::read_to_string(&path).expect("it was written");
+    let suite = suite.replace("'simulated'", "'real'").replace(", { keys = 3 }", "");
+    fs::write(path, suite).expect("it is ours");
+    let ended = dir.expect_run(1, &["suite", "ci.toml", "--seed=1", "--explain-budget=3m"]);
+    assert!(ended.said().contains("looking in short simulated runs"), "{}", ended.said());
+    let scenario = ended.stdout.split_whitespace().find(|it| it.ends_with("1.toml"));
+    let scenario = scenario.expect("the finding has a scenario");
+    let text = fs::read_to_string(dir.path().join(scenario)).expect("it was written");
+    assert!(text.contains("world = \"sealed\"") && !text.contains("[[step]]"), "{text}");
+    dir.expect_run(1, &["run", "--scenario", scenario]);
 }
 
 fn ignored_option() {
