@@ -5,7 +5,6 @@ use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 
 use server_core::bootstrap::{Founders, FoundersRecord, Standing};
-use server_core::consensus::EngineKind;
 
 use crate::config::{Mode, ServerConfig, Storage};
 use crate::data_dir::{DataDir, new_incarnation};
@@ -242,10 +241,7 @@ fn node_config(
     NodeConfig {
         replica: ReplicaConfig {
             id: config.node,
-            engine: match config.mode {
-                Mode::Single => EngineKind::Solo,
-                Mode::Replicated => EngineKind::Raft,
-            },
+            is_single: config.mode == Mode::Single,
             tick: config.tick,
             election_ticks: config.election_ticks,
             heartbeat_ticks: config.heartbeat_ticks,

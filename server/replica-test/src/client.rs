@@ -45,6 +45,7 @@ pub(super) struct Request {
     pub(super) function: Function,
     pub(super) session: u64,
     pub(super) sequence: u64,
+    pub(super) no_forward: bool,
 }
 
 /// A response to a client.
@@ -93,6 +94,10 @@ pub(super) struct Client {
     pub(super) home: usize,
     /// Whether it first asks the node that answered last.
     pub(super) follows: bool,
+    /// Whether a node may forward its requests to the leader.
+    pub(super) allows_forwarding: bool,
+    /// Without a session it cannot repeat a write that may have had an effect, and nothing hides a node that does.
+    pub(super) uses_sessions: bool,
     /// Its process id in the history; a new one after an indeterminate operation.
     pub(super) process: u64,
     pub(super) session: Option<u64>,
@@ -120,6 +125,8 @@ impl Client {
             key,
             home,
             follows,
+            allows_forwarding: process % 3 == 2,
+            uses_sessions: process % 5 != 3,
             process,
             session: None,
             will_keep: process.is_multiple_of(5),
@@ -139,7 +146,8 @@ impl Client {
             key: self.key,
             function: open.function,
             session: self.session.unwrap_or(0),
-            sequence: self.sequence,
+            sequence: if self.uses_sessions { self.sequence } else { 0 },
+            no_forward: !self.allows_forwarding,
         }
     }
 

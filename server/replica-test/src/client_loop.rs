@@ -6,6 +6,7 @@ use std::ops::Range;
 use rand::RngExt;
 use workloads::history::{EventKind, Value};
 
+use super::calls;
 use super::client::{Function, Open, Response};
 use super::coverage::Counter;
 use super::event::Event;
@@ -56,7 +57,9 @@ impl World {
                 if timed_out {
                     open.node = self.another_node(open.node);
                 }
-                if open.deadline <= self.now {
+                let is_repeatable =
+                    self.clients[client].uses_sessions || open.function == Function::Read;
+                if open.deadline <= self.now || open.doubtful && !is_repeatable {
                     self.give_up(client, open)
                 } else {
                     self.attempt(client, open)
@@ -68,6 +71,7 @@ impl World {
     fn invoke(&mut self, client: usize) {
         let slot = &self.clients[client];
         let function = match slot.session {
+            _ if !slot.uses_sessions => self.choose(client),
             None => Function::Open,
             Some(_) if slot.will_keep => Function::Keep,
             Some(_) => self.choose(client),
@@ -129,7 +133,9 @@ impl World {
         if open.attempts > 1 {
             self.coverage.count(Counter::Retries);
         }
-        let timeout = self.client_rng.random_range(60_000..250_000);
+        // A node that may forward a request answers by a deadline of its own.
+        let least = if self.clients[client].allows_forwarding { calls::TIMEOUT } else { 60_000 };
+        let timeout = self.client_rng.random_range(least..250_000);
         self.wait(client, timeout);
         self.clients[client].open = Some(open);
         let request = self.clients[client].request(client, &open);

@@ -143,6 +143,8 @@ counters! {
     WatchesTooLate => "watches that came too late",
     /// An operation was retried.
     Retries => "retries",
+    /// A node forwarded a request to the leader.
+    Forwarded => "forwarded requests",
     /// A read was answered.
     Reads => "reads ok",
     /// A write was answered.

@@ -110,7 +110,7 @@ impl World {
         let hits_several = self.setup.get(&DAMAGE) > 1 && self.damage_rng.random_bool(SEVERAL);
         if hits_several {
             // The entries behind these states are mostly of one term.
-            self.nodes.iter_mut().for_each(|node| node.flush_state());
+            self.nodes.iter_mut().for_each(|node| node.flush_state(None));
         }
         behind.iter().for_each(|node| self.crash_node(*node, Crash::Kill));
         let delay = self.damage_rng.random_range(50_000..400_000);

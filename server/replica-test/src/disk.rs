@@ -9,11 +9,10 @@ use raft::eraftpb::{ConfState, Entry, HardState};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use server::log_store::{
-    EntryRecord, LogDamage, LogPosition, LogStore, LogStoreError, RecoveredLog, Repair,
-    SegmentLogStore, SimulatedLog,
+    EntryRecord, Fragments, LogBatch, LogDamage, LogPosition, LogStore, LogStoreError,
+    RecoveredLog, Repair, SegmentLogStore, SimulatedLog, StoredLog,
 };
-use server::replica::Persist;
-use server::types::{GroupId, LogIndex, PersistNumber, Term};
+use server::types::{GroupId, LogIndex, Term};
 
 use super::log_digest::{EntryDigest, LogDigest};
 
@@ -26,7 +25,7 @@ const PAGE_BYTES: u64 = 20_000;
 /// The way in which the store writes its log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum SyncMode {
-    /// It syncs batches that must be durable.
+    /// It syncs when the driver asks for that.
     Sync,
     /// It writes, but never syncs: the bug `missing-fsync`.
     NoSync,
@@ -45,9 +44,7 @@ pub(super) enum Crash {
 
 #[derive(Debug)]
 struct Pending {
-    batch: Persist,
-    /// Digest of the entry to which the batch resets the log, if it does.
-    reset: Option<EntryDigest>,
+    batch: LogBatch,
     queued_at: u64,
 }
 
@@ -64,16 +61,17 @@ pub(super) struct Disk {
     /// The digests of all positions at which the log has begun.
     bases: BTreeMap<LogPosition, EntryDigest>,
     /// The batch whose sync the last power loss interrupted.
-    interrupted: Option<Persist>,
+    interrupted: Option<LogBatch>,
     /// The files of the log store. They are brought up to date only when the node starts.
     files: SimulatedLog,
     /// Durable batches that the files lack.
-    not_in_files: Vec<Persist>,
-    /// Batches that are not durable, in order. The first `written` are in the page cache; the first
-    /// `busy` are there or being written.
+    not_in_files: Vec<LogBatch>,
+    /// Batches that are not durable, in order. The first `written` are in the page cache, and the others
+    /// are being written.
     pending: VecDeque<Pending>,
     written: usize,
-    busy: Option<(usize, bool)>,
+    /// Whether the write in progress has a sync.
+    busy: Option<bool>,
 }
 
 impl Disk {
@@ -95,44 +93,48 @@ impl Disk {
         }
     }
 
-    /// Queues a batch. `reset` is the digest of the entry to which the batch resets the log, if it
-    /// does.
-    pub(super) fn queue(&mut self, batch: Persist, reset: Option<EntryDigest>, now: u64) {
-        self.pending.push_back(Pending { batch, reset, queued_at: now });
+    /// Notes the digest of an entry to which a batch will reset the log.
+    pub(super) fn expect_reset(&mut self, position: LogPosition, digest: EntryDigest) {
+        self.bases.insert(position, digest);
     }
 
-    /// Starts to write all queued batches, unless a write is in progress or the queue is empty.
-    /// Returns whether the write includes a sync.
-    pub(super) fn start_write(&mut self) -> Option<bool> {
-        if self.busy.is_some() || self.pending.len() == self.written {
-            return None;
+    /// Adds a batch to the write that begins now.
+    pub(super) fn write(&mut self, batch: LogBatch, sync: bool, now: u64) {
+        self.pending.push_back(Pending { batch, queued_at: now });
+        self.busy = Some(sync && self.mode == SyncMode::Sync);
+    }
+
+    /// Whether the write in progress has a sync. None without a write.
+    pub(super) fn is_syncing(&self) -> Option<bool> {
+        self.busy
+    }
+
+    /// Completes the current write.
+    pub(super) fn finish_write(&mut self) {
+        match self.busy.take() {
+            Some(true) => self.make_durable(self.pending.len()),
+            _ => self.written = self.pending.len(),
         }
-        let must_sync = self.pending.iter().skip(self.written).any(|it| it.batch.must_sync);
-        let sync = must_sync && self.mode == SyncMode::Sync;
-        self.busy = Some((self.pending.len(), sync));
-        Some(sync)
     }
 
-    /// Whether a write is in progress.
-    pub(super) fn is_writing(&self) -> bool {
-        self.busy.is_some()
-    }
-
-    /// Completes the current write. Returns its last batch, which may now be reported.
-    pub(super) fn finish_write(&mut self) -> PersistNumber {
-        let (count, sync) = self.busy.take().expect("a write that is done was started");
-        let number = self.pending[count - 1].batch.number;
-        if sync {
-            self.make_durable(count)
-        } else {
-            self.written = count
+    /// The log after the current write, as evidence for the driver's assertions.
+    pub(super) fn stored(&self) -> Option<StoredLog> {
+        let last = self.entries.last().map_or(self.base, LogPosition::of);
+        let vote = (self.hard_state.term, self.hard_state.vote);
+        let unsynced_bytes = u64::from(self.busy != Some(true));
+        let mut log = StoredLog { base: self.base, last, vote, vote_copy: None, unsynced_bytes };
+        for Pending { batch, .. } in &self.pending {
+            log.base = batch.compact.or(batch.reset).unwrap_or(log.base);
+            log.last =
+                batch.entries.last().map(LogPosition::of).or(batch.reset).unwrap_or(log.last);
+            log.vote = batch.hard_state.as_ref().map_or(log.vote, |it| (it.term, it.vote));
         }
-        number
+        (self.mode == SyncMode::Sync).then_some(log)
     }
 
     /// Applies a crash. Returns the number of lost batches.
     pub(super) fn crash(&mut self, crash: Crash, now: u64, rng: &mut ChaCha8Rng) -> usize {
-        let handed = self.busy.map_or(self.written, |(count, _)| count);
+        let handed = self.pending.len();
         let kept = match (self.mode, crash) {
             (SyncMode::Volatile, _) => {
                 self.pending.iter().take_while(|it| it.queued_at + VOLATILE_LAG <= now).count()
@@ -144,7 +146,7 @@ impl Disk {
         };
         self.make_durable(kept);
         let lost = self.pending.len();
-        let was_syncing = self.busy.is_some_and(|(_, sync)| sync) && kept < handed;
+        let was_syncing = self.busy == Some(true) && kept < handed;
         let next = self.pending.pop_front().filter(|_| was_syncing && crash == Crash::PowerLoss);
         self.interrupted = next.map(|next| next.batch).filter(|batch| batch.reset.is_none());
         self.pending.clear();
@@ -175,7 +177,7 @@ impl Disk {
     pub(super) fn tear_last_write(&mut self, group: GroupId) -> Result<bool, LogStoreError> {
         let Some(batch) = self.interrupted.take() else { return Ok(false) };
         let store = self.write_files(group)?;
-        self.files.tear_write(store, Persist { compact: None, ..batch }.into_batch(group));
+        self.files.tear_write(store, LogBatch { compact: None, ..batch });
         self.salvage(group, |_| Ok(())).map(|()| true)
     }
 
@@ -236,7 +238,7 @@ impl Disk {
             store.bootstrap(group, &self.configuration)?;
         }
         for batch in self.not_in_files.drain(..) {
-            store.write(&[batch.into_batch(group)], true)?;
+            store.write(&[batch], true)?;
         }
         Ok(store)
     }
@@ -260,18 +262,14 @@ impl Disk {
     }
 
     /// Entries from `first` on. None if they were compacted.
-    pub(super) fn read(&self, first: LogIndex) -> Vec<Entry> {
-        self.recover().page(first, PAGE_BYTES)
+    pub(super) fn read(&self, first: LogIndex, bytes_max: u64) -> Vec<Entry> {
+        self.recover().page(first, bytes_max.min(PAGE_BYTES))
     }
 
-    /// Whether everything that was reported as durable is durable. Some planted bugs violate this.
-    pub(super) fn keeps_its_word(&self) -> bool {
-        self.mode == SyncMode::Sync
-    }
-
-    /// The first configuration of the group.
-    pub(super) fn first_configuration(&self) -> &ConfState {
-        &self.configuration
+    /// The intact entries from `first` on in the files that were set aside.
+    pub(super) fn fragments(&mut self, group: GroupId, first: LogIndex) -> Fragments {
+        let store = self.files.open();
+        store.map(|mut store| store.fragments([(group, first)].into())).unwrap_or_default()
     }
 
     /// The last compacted entry of the durable log.
@@ -295,12 +293,11 @@ impl Disk {
     }
 
     fn make_durable(&mut self, count: usize) {
-        for Pending { batch, reset, .. } in self.pending.drain(..count) {
-            if let (Some(position), Some(digest)) = (batch.reset, reset) {
+        for Pending { batch, .. } in self.pending.drain(..count) {
+            if let Some(position) = batch.reset {
                 self.base = position;
                 self.entries.clear();
-                self.digest.reset(position.index.0, digest);
-                self.bases.insert(position, digest);
+                self.digest.reset(position.index.0, self.bases[&position]);
             }
             if let Some(hard_state) = &batch.hard_state {
                 self.hard_state.clone_from(hard_state);

@@ -3,9 +3,11 @@
 use std::cmp::Ordering;
 
 use raft::eraftpb::Message;
+use server::driver::Worker;
 use server::log_store::LogPosition;
-use server::types::{GroupId, LogIndex};
+use server::types::GroupId;
 
+use super::calls::{CallEvent, CallId};
 use super::client::{Request, Response};
 use super::damage::DamageStep;
 use super::nemesis::FaultId;
@@ -17,8 +19,24 @@ use super::steering::Triggered;
 /// A scheduled event. Nodes and clients are numbered from 0.
 #[derive(Debug)]
 pub(super) enum Event {
-    Tick {
+    /// A turn of a node's core thread.
+    Turn {
         node: usize,
+        boot: u64,
+    },
+    /// The step of a node's worker thread ends.
+    Worked {
+        node: usize,
+        boot: u64,
+        worker: Worker,
+    },
+    Call(CallId, CallEvent),
+    /// A request arrives at the node to which it was forwarded.
+    Forwarded {
+        from: CallId,
+        to: usize,
+        boot: u64,
+        request: Box<proto::kv::pipelined_request::Request>,
     },
     Arrive {
         from: usize,
@@ -42,22 +60,6 @@ pub(super) enum Event {
         position: LogPosition,
         ok: bool,
     },
-    /// A state machine begins a snapshot.
-    TakeSnapshot {
-        at: ReplicaId,
-        boot: u64,
-    },
-    /// The snapshot is durable.
-    FinishSnapshot {
-        at: ReplicaId,
-        boot: u64,
-    },
-    /// Entries that were not in memory have been read from the log.
-    LogRead {
-        at: ReplicaId,
-        boot: u64,
-        first: LogIndex,
-    },
     Request {
         node: usize,
         request: Request,
@@ -67,19 +69,6 @@ pub(super) enum Event {
         attempt: u64,
         node: usize,
         response: Response,
-    },
-    /// The node's loop handles the replica's effects.
-    Wake {
-        at: ReplicaId,
-        boot: u64,
-    },
-    DiskDone {
-        at: ReplicaId,
-        boot: u64,
-    },
-    ApplyDone {
-        at: ReplicaId,
-        boot: u64,
     },
     FlushState {
         node: usize,
@@ -135,18 +124,16 @@ impl Event {
     /// The node whose code handles the event, if it is only one.
     pub(super) fn node(&self) -> Option<usize> {
         match self {
-            Event::Tick { node }
+            Event::Turn { node, .. }
+            | Event::Worked { node, .. }
+            | Event::Forwarded { to: node, .. }
             | Event::Arrive { to: node, .. }
             | Event::Request { node, .. }
             | Event::FlushState { node }
             | Event::FollowMap { node } => Some(*node),
             Event::SnapshotArrives { sending, .. } => Some(sending.to),
-            Event::SnapshotSent { at, .. }
-            | Event::TakeSnapshot { at, .. }
-            | Event::FinishSnapshot { at, .. }
-            | Event::Wake { at, .. }
-            | Event::DiskDone { at, .. }
-            | Event::ApplyDone { at, .. } => Some(at.node),
+            Event::SnapshotSent { at, .. } => Some(at.node),
+            Event::Call(id, _) => Some(id.node),
             _ => None,
         }
     }

@@ -2,7 +2,7 @@
 //! replicas of new groups, with the store's own code.
 
 use server::command::{MapQuestion, ShardAnswer, ShardQuestion};
-use server::driver::Ask;
+use server::driver::{Ask, GroupError, NodeHandle};
 use server::membership::Configuration;
 use server::resharding::{missing_groups, surplus_groups};
 use server::shard::ShardMap;
@@ -59,7 +59,7 @@ impl World {
         for group in surplus_groups(id, &hosted, &shards, |_| false) {
             self.trace
                 .record_event(self.now, format_args!("n{} deletes group {}", node + 1, group.0));
-            self.nodes[node].hosted.remove(&group);
+            self.change_groups(node, async move |handle| handle.remove_group(group).await);
         }
         if !self.missing_groups(node).is_empty() {
             self.confirm_map(node);
@@ -81,11 +81,8 @@ impl World {
         let Some(leader) = leader.filter(reachable) else { return };
         let boot = self.nodes[node].boot;
         let ask = Ask::Read(query(ShardQuestion::Map(MapQuestion {})));
-        self.submit_to_replica(ReplicaId { node: leader, group }, ask, |query| Ticket::MapReader {
-            node,
-            boot,
-            query,
-        });
+        let ticket = Ticket::MapReader { node, boot };
+        self.submit_to_replica(ReplicaId { node: leader, group }, ask, ticket);
     }
 
     /// A node got the confirmed map, and creates the replicas that it lacks.
@@ -102,9 +99,20 @@ impl World {
             if *known == Configuration::default() {
                 *known = configuration.clone();
             }
-            self.nodes[node].create_replica(group, &configuration);
-            self.start_replica(ReplicaId { node, group });
+            self.change_groups(node, async move |handle| {
+                handle.add_group(group, configuration).await
+            });
         }
+    }
+
+    /// Adds or removes a group. After an error, the next look at the map tries again.
+    fn change_groups(
+        &mut self,
+        node: usize,
+        change: impl AsyncFnOnce(NodeHandle) -> Result<(), GroupError> + 'static,
+    ) {
+        let Some(handle) = self.process(node).map(|it| it.driver.handle().clone()) else { return };
+        self.spawn(node, Box::pin(async move { change(handle).await.ok().and(None) }));
     }
 
     /// Reads the map from a replica of the first group nearby. It may be outdated.
@@ -118,9 +126,7 @@ impl World {
         let source = nearby.map(|node| ReplicaId { node, group: first }).find(|at| knows(*at));
         let running = source.and_then(|at| self.running_replica(at));
         let question = ShardQuestion::Map(MapQuestion {});
-        if let Some(Ok(reply)) =
-            running.map(|running| running.machine.machine().query(&query(question)))
-        {
+        if let Some(Ok(reply)) = running.map(|running| running.machine.query(&query(question))) {
             self.learn(node, reply);
         }
     }

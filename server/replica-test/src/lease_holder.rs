@@ -70,7 +70,15 @@ impl World {
         self.lease_holder_waits(holder, PATIENCE);
         let LeaseHolder { attempt, node, .. } = self.holders[holder];
         let client = self.clients.len() + holder;
-        let request = Request { client, attempt, key: 0, function, session: 0, sequence: 0 };
+        let request = Request {
+            client,
+            attempt,
+            key: 0,
+            function,
+            session: 0,
+            sequence: 0,
+            no_forward: true,
+        };
         if let Some(delay) = self.network.client_delay() {
             self.schedule(delay, Event::Request { node, request });
         }

@@ -1,9 +1,9 @@
-//! The simulated world: a cluster of the real replica code on virtual time.
+//! The simulated world: a cluster of the store's own nodes on virtual time.
 //!
 //! ```text
 //!   nemesis ──faults──┐
 //!                     v
-//!   clients ──> world (one queue of events) ──> nodes: replica + state machine + disk
+//!   clients ──> world (one queue of events) ──> nodes: router + driver + disks
 //!      │              ^        │                       │
 //!      v              └─network┘                       v
 //!   history ──> judge                             invariants, after every step
@@ -19,17 +19,19 @@
 //!
 //! Invariants: all choices come from one seed through named streams, no code reads a clock, and no
 //! map with a random order is iterated. A seed therefore gives the same trace, byte for byte, in
-//! every process. Replicas, the log store, state machines, snapshots, watches, the API's operations
-//! and the steps that add groups are the production code; only time, network, disk and threads are
-//! simulated.
+//! every process. The driver with its replicas and state machines, the log store, snapshots, watches,
+//! the API's operations and routing, and the steps that add groups are the production code; only time,
+//! network, disk and the order of the threads' steps are simulated.
 
 mod behaviour;
+mod calls;
 mod client;
 mod client_loop;
 pub mod commands;
 mod coverage;
 mod damage;
 mod disk;
+mod effects;
 mod event;
 mod invariants;
 mod judge;
@@ -40,12 +42,12 @@ pub mod model_check;
 mod nemesis;
 mod network;
 mod node;
-mod node_loop;
 mod observe;
 mod operator;
 mod options;
 mod plan;
 mod planted;
+mod process;
 mod replacement;
 mod report;
 mod requests;
@@ -57,8 +59,10 @@ mod setup;
 mod signal;
 mod snapshots;
 mod spread_damage;
+mod spy;
 mod states;
 mod steering;
+mod stores;
 mod story;
 mod streams;
 mod trace;

@@ -252,7 +252,7 @@ impl World {
     /// The leader of a group with the highest term, from 0.
     pub(super) fn leader(&self, group: GroupId) -> Option<usize> {
         let leads = |node: usize| {
-            let replica = &self.running_replica(ReplicaId { node, group })?.replica;
+            let replica = self.running_replica(ReplicaId { node, group })?.replica;
             (replica.role() == Role::Leader).then(|| (replica.term(), node))
         };
         (0..self.nodes.len()).filter_map(leads).max().map(|(_, node)| node)

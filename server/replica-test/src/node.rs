@@ -3,39 +3,35 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use planted_bugs::Bug;
-use server::api::{ApiConfig, Operations};
+use rand_chacha::ChaCha8Rng;
+use server::api::{ApiConfig, Router};
 use server::bootstrap::{Founders, FoundersRecord, Standing};
 use server::config::Mode;
-use server::consensus::EngineKind;
-use server::driver::{Machine, MachinesConfig, prepare_state};
-use server::layers::{Layers, ReplicaLayer};
-use server::log_store::{LogPosition, LogStoreError};
+use server::driver::{Driver, Fsync, Memory, NodeConfig, Parts, Report, StepError, Worker};
+use server::log_store::{LogPosition, LogStoreError, OnDamage};
 use server::membership::Configuration;
-use server::metrics::Metrics;
-use server::replica::{
-    AppliedState, CommittedEntry, InstallSnapshot, Replica, ReplicaConfig, ReplicaError,
-};
+use server::replica::{Replica, ReplicaConfig};
 use server::resharding::ShardMapCache;
 use server::shard::ShardMap;
-use server::snapshot::{ReceivedSnapshot, SnapshotSource, SnapshotStaging};
 use server::state_machine::{
-    MemoryStateStore, SnapshotStore, StateMachineError, StateStore, StateStores,
+    MemoryStateStore, SnapshotStore, StateMachine, StateMachineError, StateStore,
 };
 use server::transport::Directory;
-use server::types::{GroupId, NodeId, RequestId, Role};
+use server::types::{GroupId, NodeId, Role};
 use server::watch::WatchLimits;
 
 use crate::planted;
 
-use super::disk::{Disk, SyncMode};
+use super::disk::{Crash, Disk, SyncMode};
 use super::log_digest::LogDigest;
-use super::requests::Ticket;
+use super::process::Process;
 use super::setup::NodeSettings;
-use super::snapshots::BegunSnapshot;
+use super::spy::Spy;
 use super::states::States;
+use super::stores::{Disks, Stores};
 
 pub(super) const ELECTION_TICKS: usize = 10;
 const HEARTBEAT_TICKS: usize = 2;
@@ -61,37 +57,36 @@ impl fmt::Display for ReplicaId {
 }
 
 /// A running replica.
+#[derive(Clone, Copy)]
+pub(super) struct Running<'a> {
+    pub(super) replica: &'a Replica,
+    pub(super) machine: &'a StateMachine<MemoryStateStore>,
+    pub(super) observed: &'a Observed,
+}
+
+/// What the world has seen of a running replica.
 #[derive(Debug)]
-pub(super) struct Running {
-    pub(super) replica: Replica,
-    pub(super) layer: Box<dyn ReplicaLayer>,
-    pub(super) machine: Machine<States>,
-    /// Committed entries on their way to the state machine.
-    pub(super) to_apply: Vec<CommittedEntry>,
-    pub(super) applying: bool,
-    /// Whether the loop is scheduled to handle its effects.
-    pub(super) awake: bool,
-    pub(super) requests: BTreeMap<RequestId, Ticket>,
-    pub(super) request_last: u64,
-    /// The snapshots that it can send, newest first.
-    pub(super) snapshots: Vec<Arc<dyn SnapshotSource>>,
-    /// The snapshot in progress.
-    pub(super) begun: Option<BegunSnapshot>,
-    /// Receives snapshots.
-    pub(super) staging: Arc<dyn SnapshotStaging>,
-    /// A snapshot that arrived since the loop last ran.
-    pub(super) received: Option<ReceivedSnapshot>,
-    /// A snapshot to install once everything before it is applied.
-    pub(super) install: Option<(InstallSnapshot, ReceivedSnapshot)>,
+pub(super) struct Observed {
     /// The log as passed on for persistence, durable or not.
     pub(super) log: LogDigest,
     pub(super) role: Role,
+    pub(super) is_taking_snapshot: bool,
+    pub(super) is_installing: bool,
+    /// The snapshot that has arrived since the last turn.
+    pub(super) received: Option<(LogPosition, Configuration)>,
+}
+
+impl Observed {
+    pub(super) fn new(log: LogDigest, role: Role) -> Observed {
+        Observed { log, role, is_taking_snapshot: false, is_installing: false, received: None }
+    }
 }
 
 /// A node's replica of a group.
 #[derive(Debug)]
 pub(super) struct HostedReplica {
-    pub(super) running: Option<Running>,
+    /// None unless the replica runs.
+    pub(super) observed: Option<Observed>,
     pub(super) disk: Disk,
     pub(super) states: States,
 }
@@ -99,14 +94,10 @@ pub(super) struct HostedReplica {
 /// A node that cannot start.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum StartError {
-    #[error("start the replica: {0}")]
-    Replica(#[from] ReplicaError),
-    #[error("start the state machine: {0}")]
-    Machine(#[from] StateMachineError),
     #[error("read the log: {0}")]
     Log(#[from] LogStoreError),
-    #[error("prepare the state: {0}")]
-    Prepare(#[from] server::driver::StartError),
+    #[error("start the driver: {0}")]
+    Driver(#[from] server::driver::StartError),
     #[error("the log store returns another log than was written and synced")]
     OtherLog,
 }
@@ -116,11 +107,12 @@ pub(super) enum StartError {
 pub(super) struct Node {
     pub(super) id: NodeId,
     pub(super) is_up: bool,
-    pub(super) hosted: BTreeMap<GroupId, HostedReplica>,
+    /// None while the node is down, or waits for its damaged files to be mended.
+    pub(super) process: Option<Process>,
+    pub(super) hosted: Disks,
+    pub(super) stores: Stores,
     /// The shard map as the node's process knows it.
     pub(super) view: ShardMapCache,
-    /// The operations of the API in its process.
-    pub(super) operations: Arc<Operations>,
     pub(super) settings: NodeSettings,
     /// The nodes that its process has met, and its data directory.
     pub(super) founders: Arc<Founders>,
@@ -129,8 +121,6 @@ pub(super) struct Node {
     pub(super) joins: bool,
     /// Number of times that it lost all its data. Earlier messages never arrive afterwards.
     pub(super) lives: u64,
-    /// Ticks that it missed while it was paused.
-    pub(super) ticks_missed: u64,
     /// Number of its current process, from 1. Events name the process that they are meant for.
     pub(super) boot: u64,
     /// End of its pause (virtual microseconds).
@@ -141,7 +131,6 @@ pub(super) struct Node {
     pub(super) disk_slow_until: u64,
     pub(super) apply_slow_until: u64,
     bug: Option<Bug>,
-    layers: Arc<dyn Layers>,
     seed: u64,
 }
 
@@ -162,25 +151,29 @@ impl Node {
         let view = ShardMapCache::new(first.clone()).expect("the first map has groups");
         let standing = if joins { Standing::Joined } else { Standing::Bootstrapping };
         let record = Arc::new(Mutex::new(FoundersRecord::new(standing)));
+        let mode = match bug {
+            Some(Bug::MissingFsync) => SyncMode::NoSync,
+            Some(Bug::VolatileLog) => SyncMode::Volatile,
+            _ => SyncMode::Sync,
+        };
         Node {
             founders: Arc::new(founders(id, 0, first, &record)),
             record,
             id,
             is_up: false,
             hosted: BTreeMap::new(),
-            operations: Arc::new(operations(id, settings, view.clone())),
+            process: None,
+            stores: Stores::new(mode),
             view,
             settings,
             joins,
             lives: 0,
-            ticks_missed: 0,
             boot: 0,
             paused_until: 0,
             backlog_jitter: Vec::new(),
             disk_slow_until: 0,
             apply_slow_until: 0,
             bug,
-            layers: planted::layers(bug, id, Duration::from_micros(settings.tick)),
             seed,
         }
     }
@@ -188,14 +181,7 @@ impl Node {
     /// Creates the replica of a group in its first configuration, which is empty if the node will
     /// be added later.
     pub(super) fn create_replica(&mut self, group: GroupId, first: &Configuration) {
-        let mode = match self.bug {
-            Some(Bug::MissingFsync) => SyncMode::NoSync,
-            Some(Bug::VolatileLog) => SyncMode::Volatile,
-            _ => SyncMode::Sync,
-        };
-        let disk = Disk::new(first.to_conf_state(), mode);
-        let states = States::new(first);
-        self.hosted.insert(group, HostedReplica { running: None, disk, states });
+        self.hosted.insert(group, HostedReplica::new(first, self.stores.mode));
     }
 
     /// Deletes all data, as if the node got a new disk. It then waits to be added to the groups of
@@ -208,32 +194,63 @@ impl Node {
         }
     }
 
-    /// Starts a new process. Its replicas are started separately.
-    pub(super) fn start_process(&mut self, settings: NodeSettings, first: &ShardMap) {
+    /// Prepares a new process with these settings.
+    pub(super) fn boot(&mut self, settings: NodeSettings, first: &ShardMap) {
         self.boot += 1;
         self.is_up = true;
         self.settings = settings;
         self.view = ShardMapCache::new(first.clone()).expect("the first map has groups");
-        self.operations = Arc::new(operations(self.id, settings, self.view.clone()));
-        self.layers = planted::layers(self.bug, self.id, Duration::from_micros(settings.tick));
         self.founders = Arc::new(founders(self.id, self.lives, first, &self.record));
     }
 
-    /// Starts the replica of a group from the data on disk.
-    pub(super) fn start(
-        &mut self,
-        group: GroupId,
-        logger: &slog::Logger,
-    ) -> Result<(), StartError> {
+    /// Starts the driver from the data on disk. Its ticks count from `clock`.
+    pub(super) fn start(&mut self, clock: Instant, is_steered: bool) -> Result<(), StartError> {
+        for (group, HostedReplica { disk, .. }) in &mut self.hosted {
+            if disk.log_store(*group)?.load(*group)? != disk.recover() {
+                return Err(StartError::OtherLog);
+            }
+        }
+        let mode = self.stores.mode;
+        let planted = planted::layers(self.bug, self.id, Duration::from_micros(self.settings.tick));
+        // The planted volatile log reads the real clock, so the disk plays its part.
+        let spy = Spy::new(planted, mode != SyncMode::Volatile, is_steered);
+        // Only durable entries can be read again.
+        let log_bytes = if mode == SyncMode::Sync { self.settings.log_memory } else { u64::MAX };
+        let parts = Parts {
+            log: Box::new(self.stores.clone()),
+            states: self.stores.clone(),
+            peers: Box::new(spy.clone()),
+            on_damage: OnDamage::RefuseIfAlone { node: self.id, has_peers: true },
+            memory: Memory { log_bytes, watch: WATCH_LIMITS },
+        };
+        let config = self.config(&spy);
+        let loan = self.stores.lend(&mut self.hosted, 0);
+        let recovered = Driver::recover(None, config, parts, clock);
+        drop(loan);
+        let driver = match recovered {
+            // The only member of a group waits until its files are mended.
+            Err(server::driver::StartError::State(StateMachineError::Store(error)))
+                if error.is_damage() && self.hosted.values().any(|it| it.states.is_damaged) =>
+            {
+                return Ok(());
+            }
+            recovered => recovered?,
+        };
+        let api = api_config(self.id, self.settings, self.view.clone());
+        let router = Router::new(api, driver.handle().clone());
+        self.process = Some(Process::new(driver, router, spy));
+        Ok(())
+    }
+
+    fn config(&self, spy: &Spy) -> NodeConfig {
         let NodeSettings { tick, sessions_max, pending_max, compaction, .. } = self.settings;
-        let Some(hosted) = self.hosted.get_mut(&group) else { return Ok(()) };
-        let config = ReplicaConfig {
+        let replica = ReplicaConfig {
             id: self.id,
-            engine: EngineKind::Raft,
+            is_single: false,
             tick: Duration::from_micros(tick),
             election_ticks: ELECTION_TICKS,
             heartbeat_ticks: HEARTBEAT_TICKS,
-            seed: self.seed ^ (self.id.0 << 32) ^ (u64::from(group.0) << 48) ^ self.boot,
+            seed: self.seed ^ (self.id.0 << 32) ^ self.boot,
             boot: (self.id.0 << 32) | self.boot,
             request_timeout_ticks: REQUEST_TIMEOUT / tick,
             pending_writes_max: pending_max,
@@ -241,75 +258,60 @@ impl Node {
             leases_max: 1_000,
             sessions_max: sessions_max as u64,
             compaction,
-            logger: logger.clone(),
+            logger: slog::Logger::root(slog::Discard, slog::o!()),
         };
-        let machines = MachinesConfig {
-            watch: WATCH_LIMITS,
-            metrics: Arc::new(Metrics::default()),
-            layers: Arc::clone(&self.layers),
-        };
-        let mut log_store = hosted.disk.log_store(group)?;
-        if !hosted.states.has_data() {
-            match prepare_state(self.id, &mut *log_store, &mut hosted.states, group) {
-                // The only member waits until its files are mended.
-                Err(_) if hosted.states.is_damaged => return Ok(()),
-                prepared => prepared?,
-            }
-        }
-        if log_store.load(group)? != hosted.disk.recover() {
-            return Err(StartError::OtherLog);
-        }
-        let machine = Machine::open(&mut hosted.states, group, &machines)?;
-        let store = machine.machine().store();
-        let snapshots = store.snapshots();
-        let staging = store.staging();
-        let state = AppliedState {
-            position: store.applied(),
-            configuration: hosted.configuration_of(store),
-            installed: store.installed_position(),
-            leases: machine.machine().living_leases()?,
-            snapshot: snapshots.first().map(|it| (it.position(), it.configuration().clone())),
-        };
-        let mut log_store = self.layers.log_store(log_store);
-        let mut replica = Replica::new(config, log_store.load(group)?, &state)?;
-        if replica.is_under_repair() {
-            let mut fragments = log_store.fragments([(group, replica.commit_index())].into());
-            replica.add_fragments(fragments.remove(&group).unwrap_or_default());
-        }
-        hosted.running = Some(Running {
-            role: replica.role(),
+        NodeConfig {
+            tick: replica.tick,
             replica,
-            layer: self.layers.replica(group),
-            machine,
-            to_apply: Vec::new(),
-            applying: false,
-            snapshots,
-            begun: None,
-            staging,
-            received: None,
-            install: None,
-            awake: false,
-            requests: BTreeMap::new(),
-            request_last: 0,
-            log: hosted.disk.durable_log().clone(),
-        });
-        Ok(())
+            bootstrap: BTreeMap::new(),
+            addresses: BTreeMap::new(),
+            fsync: Fsync::Always,
+            sessions_max,
+            metrics: Arc::default(),
+            layers: Arc::new(spy.clone()),
+        }
     }
 
-    /// Writes the memory of all state stores to disk.
-    pub(super) fn flush_state(&mut self) {
-        for hosted in self.hosted.values_mut() {
-            hosted.flush();
+    /// A step of `worker`. None without a process.
+    pub(super) fn step(&mut self, worker: Worker, now: u64) -> Option<Result<Report, StepError>> {
+        let _loan = self.stores.lend(&mut self.hosted, now);
+        Some(self.process.as_mut()?.driver.step(worker))
+    }
+
+    /// Ends the process. Returns the number of batches that the disks lose.
+    pub(super) fn crash(&mut self, crash: Crash, now: u64, rng: &mut ChaCha8Rng) -> usize {
+        (self.is_up, self.process, self.paused_until) = (false, None, 0);
+        let lose = |hosted: &mut HostedReplica| {
+            hosted.observed = None;
+            hosted.disk.crash(crash, now, rng)
+        };
+        self.hosted.values_mut().map(lose).sum()
+    }
+
+    pub(super) fn running(&self, group: GroupId) -> Option<Running<'_>> {
+        let driver = &self.process.as_ref()?.driver;
+        let observed = self.hosted.get(&group)?.observed.as_ref()?;
+        Some(Running { replica: driver.replica(group)?, machine: driver.machine(group)?, observed })
+    }
+
+    /// Writes the memory of the state stores to disk: of `only` one group, or of all.
+    pub(super) fn flush_state(&mut self, only: Option<GroupId>) {
+        let Some(Process { driver, .. }) = &self.process else { return };
+        for (group, hosted) in &mut self.hosted {
+            if let Some(machine) =
+                driver.machine(*group).filter(|_| only.is_none_or(|it| it == *group))
+            {
+                hosted.states.flushed = machine.store().clone();
+            }
         }
     }
 }
 
 impl HostedReplica {
-    /// Writes the memory of the state store to disk.
-    pub(super) fn flush(&mut self) {
-        if let Some(running) = &self.running {
-            self.states.flushed = running.machine.machine().store().clone();
-        }
+    /// An empty replica with this first configuration.
+    pub(super) fn new(first: &Configuration, mode: SyncMode) -> HostedReplica {
+        let disk = Disk::new(first.to_conf_state(), mode);
+        HostedReplica { observed: None, disk, states: States::new(first) }
     }
 
     /// Whether its disk lacks the state, or entries of the log.
@@ -318,42 +320,14 @@ impl HostedReplica {
         self.disk.is_under_repair() || self.states.is_damaged || is_behind
     }
 
-    /// Deletes the files that were set aside if the replica is whole, as the driver does.
-    pub(super) fn discard_set_aside(&mut self) {
-        if self.running.as_ref().is_some_and(|running| running.replica.is_whole()) {
-            self.states.discard_set_aside();
-            self.disk.discard_set_aside();
-        }
-    }
-
     /// The last snapshot to which the state was switched.
     pub(super) fn installed_snapshot(&self) -> Option<LogPosition> {
         self.states.flushed.installed_position()
     }
 
-    /// The group's configuration as of `state`, or the first one.
-    pub(super) fn configuration_of(&self, state: &MemoryStateStore) -> Configuration {
-        state.configuration().cloned().unwrap_or_else(|| self.first_configuration())
-    }
-
-    /// The configuration as stored in the log.
-    pub(super) fn first_configuration(&self) -> Configuration {
-        Configuration::from_conf_state(self.disk.first_configuration(), &BTreeMap::new())
-    }
-
     /// Whether a restart would find a state that is older than the log.
     pub(super) fn state_is_stale(&self) -> bool {
         self.states.flushed.applied().index.0 < self.disk.durable_log().len()
-    }
-}
-
-impl Running {
-    /// A new request id of this process.
-    pub(super) fn register_request(&mut self, ticket: Ticket) -> RequestId {
-        self.request_last += 1;
-        let request = RequestId(self.request_last);
-        self.requests.insert(request, ticket);
-        request
     }
 }
 
@@ -383,8 +357,8 @@ const WATCH_LIMITS: WatchLimits = WatchLimits {
     batch_bytes_max: 64 << 10,
 };
 
-fn operations(node: NodeId, settings: NodeSettings, shards: ShardMapCache) -> Operations {
-    Operations::new(ApiConfig {
+fn api_config(node: NodeId, settings: NodeSettings, shards: ShardMapCache) -> ApiConfig {
+    ApiConfig {
         node,
         cluster: "simulated".to_owned(),
         storage: "memory",
@@ -399,5 +373,5 @@ fn operations(node: NodeId, settings: NodeSettings, shards: ShardMapCache) -> Op
         tick: Duration::from_micros(settings.tick),
         metrics: Arc::default(),
         test_hooks: false,
-    })
+    }
 }

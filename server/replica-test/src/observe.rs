@@ -9,6 +9,7 @@ use server::state_machine::LeaseChange;
 use server::types::Role;
 
 use super::coverage::Counter;
+use super::disk::Crash;
 use super::invariants::{InvariantViolation, NodeView};
 use super::node::{ReplicaId, Running};
 use super::options::Checks;
@@ -38,21 +39,20 @@ fn install_panic_hook() {
 impl World {
     /// Passes the state of the replica to the invariants.
     pub(super) fn check_invariants(&mut self, at: ReplicaId) {
-        let target = &mut self.nodes[at.node];
-        let hosted = target.hosted.get_mut(&at.group);
-        let group = self.groups.get_mut(&at.group);
-        let (Some(hosted), Some(group)) = (hosted, group) else { return };
-        let Some(running) = &mut hosted.running else { return };
-        let Running { replica, log, role, machine, .. } = running;
-        let before = std::mem::replace(role, replica.role());
-        let newly_elected = *role == Role::Leader && before != Role::Leader;
+        let target = &self.nodes[at.node];
+        let (running, group) = (target.running(at.group), self.groups.get_mut(&at.group));
+        let (Some(Running { replica, machine, observed }), Some(group)) = (running, group) else {
+            return;
+        };
+        let (before, role) = (observed.role, replica.role());
+        let newly_elected = role == Role::Leader && before != Role::Leader;
         let view = NodeView {
             id: target.id,
-            role: *role,
+            role,
             term: replica.term(),
             committed: replica.commit_index(),
-            applied: machine.machine().last_applied().index,
-            log,
+            applied: machine.last_applied().index,
+            log: &observed.log,
             newly_elected,
         };
         let has_new_role = before != view.role;
@@ -65,6 +65,7 @@ impl World {
             self.trace.note(self.now, topic, at, format_args!("leads in term {}", view.term));
         }
         let result = group.watch.on_step(view);
+        self.observed_mut(at).into_iter().for_each(|observed| observed.role = role);
         if newly_elected && self.last_leader.insert(at.group, at.node) != Some(at.node) {
             self.coverage.count(Counter::LeaderChanges);
         }
@@ -76,10 +77,8 @@ impl World {
     pub(super) fn see_state(&mut self, at: ReplicaId, leases: &[LeaseChange]) {
         let (id, stride) = (self.nodes[at.node].id, self.states_seen);
         let group = self.groups.get_mut(&at.group);
-        let hosted = self.nodes[at.node].hosted.get(&at.group);
-        let running = hosted.and_then(|it| it.running.as_ref());
-        let (Some(running), Some(group)) = (running, group) else { return };
-        let machine = running.machine.machine();
+        let running = self.nodes[at.node].running(at.group);
+        let (Some(Running { machine, .. }), Some(group)) = (running, group) else { return };
         let index = machine.last_applied().index;
         if index.0.is_multiple_of(stride) {
             let result = group.watch.has_state(id, index, machine.store());
@@ -156,9 +155,7 @@ impl World {
         self.trace.record_event(self.now, format_args!("found {violation}"));
         if self.options.checks == Checks::History {
             if let Violation::Crash { node, .. } | Violation::Recovery { node, .. } = violation {
-                let node = &mut self.nodes[node as usize - 1];
-                node.is_up = false;
-                node.hosted.values_mut().for_each(|hosted| hosted.running = None);
+                self.nodes[node as usize - 1].crash(Crash::Kill, self.now, &mut self.disk_rng);
             }
             return;
         }

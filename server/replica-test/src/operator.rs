@@ -7,21 +7,21 @@ use std::fmt;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
+use server::driver::{Administer, Administered, NodeError};
 use server::membership::Configuration;
-use server::replica::{CommittedEntry, Input, MemberChange, Rejection, Reply};
-use server::types::{GroupId, NodeId, RequestId};
+use server::replica::{CommittedEntry, MemberChange, Rejection};
+use server::types::{GroupId, NodeId};
 
 use super::coverage::Counter;
 use super::disk::Crash;
 use super::event::Event;
 use super::nemesis::FaultId;
 use super::node::{ReplicaId, Running};
-use super::requests::Ticket;
 use super::story::Topic;
 use super::world::{Group, World, address};
 
 /// Ticks that the operator waits for a change.
-pub(super) const PATIENCE_TICKS: u64 = 150;
+const PATIENCE_TICKS: u64 = 150;
 
 /// The operator of the cluster.
 #[derive(Debug)]
@@ -127,13 +127,16 @@ impl World {
             }
             return;
         }
-        self.ask_leader(group, &task.clone(), |request| match task {
+        let what = match task {
             Task::Change(change) => {
-                Input::ChangeMembers { request, change, timeout_ticks: PATIENCE_TICKS }
+                Administer::ChangeMembers { change, timeout_ticks: PATIENCE_TICKS }
             }
-            Task::Transfer(to) => Input::TransferLeader { request, to },
-            Task::Snapshot | Task::Wipe(_) => Input::TakeSnapshot { request },
-        });
+            Task::Transfer(to) => Administer::TransferLeader { to },
+            Task::Snapshot | Task::Wipe(_) => Administer::TakeSnapshot,
+        };
+        if let Some(node) = self.leader(group) {
+            self.administer(ReplicaId { node, group }, what);
+        }
     }
 
     /// Whether another node still counts a removed node as a member, or may do so after a crash. Of
@@ -141,56 +144,35 @@ impl World {
     /// committed.
     fn is_still_member(&self, removed: NodeId) -> bool {
         let others = self.nodes.iter().filter(|node| node.id != removed);
-        let mut replicas = others.flat_map(|node| node.hosted.iter().map(|it| (node.id, it)));
-        replicas.any(|(id, (group, hosted))| {
+        let mut replicas = others.flat_map(|node| node.hosted.iter().map(move |it| (node, it)));
+        replicas.any(|(node, (group, hosted))| {
             let may_forget = self.groups.get(group).is_some_and(|Group { latest, .. }| {
-                latest.1.voters.contains(&id.0) && hosted.disk.commit_index() < latest.0
+                latest.1.voters.contains(&node.id.0) && hosted.disk.commit_index() < latest.0
             });
-            let counts = |it: &Running| it.replica.configuration().members().contains(&removed);
-            may_forget || hosted.running.as_ref().is_some_and(counts)
+            let counts = |it: Running<'_>| it.replica.configuration().members().contains(&removed);
+            may_forget || node.running(*group).is_some_and(counts)
         })
     }
 
-    /// Sends a request of the operator to the leader of a group, if it has one.
-    pub(super) fn ask_leader(
-        &mut self,
-        group: GroupId,
-        description: &dyn fmt::Debug,
-        input: impl FnOnce(RequestId) -> Input,
-    ) {
-        if let Some(node) = self.leader(group) {
-            self.ask_replica(ReplicaId { node, group }, description, input);
-        }
+    /// Sends a request of the operator to a replica.
+    pub(super) fn administer(&mut self, at: ReplicaId, what: Administer) {
+        let Some(handle) = self.process(at.node).map(|it| it.driver.handle().clone()) else {
+            return;
+        };
+        self.trace.record_event(self.now, format_args!("operator at {at} {what:?}"));
+        self.spawn(at.node, Box::pin(async move { Some(handle.administer(at.group, what).await) }));
     }
 
-    pub(super) fn ask_replica(
-        &mut self,
-        at: ReplicaId,
-        description: &dyn fmt::Debug,
-        input: impl FnOnce(RequestId) -> Input,
-    ) {
-        let Some(running) = self.running_mut(at) else { return };
-        let request = running.register_request(Ticket::Operator);
-        self.trace.record_event(self.now, format_args!("operator at {at} {description:?}"));
-        self.step(at, input(request));
-    }
-
-    pub(super) fn operator_answered(&mut self, reply: &Reply) {
-        match reply {
-            Reply::MembersChanged { .. } | Reply::SnapshotTaken { .. } => {}
-            Reply::LeaderTransferred { .. } => self.coverage.count(Counter::Transfers),
-            Reply::Rejected(Rejection::Members(_)) => self.coverage.count(Counter::ChangesRefused),
-            Reply::Rejected(Rejection::Transfer(_)) => {
-                self.coverage.count(Counter::TransfersFailed);
+    pub(super) fn operator_answered(&mut self, answer: &Result<Administered, NodeError>) {
+        self.coverage.count(match answer {
+            Ok(Administered::Leader(_)) => Counter::Transfers,
+            Err(NodeError::Rejected(Rejection::Members(_))) => Counter::ChangesRefused,
+            Err(NodeError::Rejected(Rejection::Transfer(_))) => Counter::TransfersFailed,
+            Err(NodeError::Rejected(Rejection::Uncertain | Rejection::Timeout)) => {
+                Counter::ChangesUncertain
             }
-            Reply::Rejected(Rejection::Uncertain | Rejection::Timeout) => {
-                self.coverage.count(Counter::ChangesUncertain);
-            }
-            Reply::Rejected(_) => {}
-            Reply::Applied { .. } | Reply::KeptAlive { .. } => {
-                unreachable!("the operator asks for no such thing")
-            }
-        }
+            _ => return,
+        });
     }
 
     /// Looks for a newer configuration among committed entries.
@@ -283,7 +265,7 @@ impl World {
             if configuration.is_joint() || !configuration.joining.is_empty() {
                 left.push(format!("a change of group {id}'s members is not complete"));
             }
-            if running.machine.machine().living_leases().is_ok_and(|leases| !leases.is_empty()) {
+            if running.machine.living_leases().is_ok_and(|leases| !leases.is_empty()) {
                 left.push("there are leases that nobody keeps alive".to_owned());
             }
             for node in self.members(group) {

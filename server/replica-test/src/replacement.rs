@@ -7,14 +7,14 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rand::seq::IndexedRandom;
-use server::replica::{Input, MemberChange};
+use server::replica::MemberChange;
 use server::shard::ShardGroup;
 use server::types::GroupId;
 
 use super::coverage::Counter;
 use super::event::Event;
 use super::node::Node;
-use super::operator::{Operator, PATIENCE_TICKS};
+use super::operator::{Operator, Task};
 use super::world::{World, address};
 
 /// Interval between two steps of the operator (microseconds).
@@ -113,11 +113,7 @@ impl World {
     }
 
     fn change_members(&mut self, group: GroupId, change: MemberChange) {
-        self.ask_leader(group, &change.clone(), |request| Input::ChangeMembers {
-            request,
-            change,
-            timeout_ticks: PATIENCE_TICKS,
-        });
+        self.execute_task(group, Task::Change(change));
     }
 
     /// Whether this node must stay down until the operator has removed it.

@@ -1,4 +1,4 @@
-//! Requests of clients at a node: they call the operations of the store's API directly.
+//! Requests at a node: translates those of clients for the store's API, and passes the driver's answers to their askers.
 
 use std::sync::Arc;
 
@@ -11,50 +11,31 @@ use proto::kv::{
 };
 use rand::RngExt;
 use server::command::{Outcome, OutcomeKind};
-use server::driver::Ask;
-use server::replica::{Input, Reply};
+use server::driver::{AnswerSink, Answered, Ask, NodeError, ReadReply, WriteReply};
 use server::shard::Shards;
-use server::state_machine::Query;
-use server::types::{LogIndex, NodeId, RequestId};
+use server::types::{LogIndex, NodeId};
 
+use super::calls::{CallId, Caller};
 use super::client::{Function, Request, Response};
 use super::event::Event;
 use super::node::ReplicaId;
-use super::report::Violation;
 use super::story::Topic;
 use super::world::World;
 
 /// Identifies who receives an answer.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Copy)]
 pub(super) enum Ticket {
-    Client(Box<ClientTicket>),
-    /// The operator, which counts the outcomes of its requests.
-    Operator,
-    /// A coordinator, in this turn; with its query to the state, if it has one.
+    Call(CallId),
+    /// A coordinator, in this turn.
     Coordinator {
         task: u64,
         turn: u64,
-        query: Option<Query>,
     },
     /// A process of a node that needs the confirmed shard map.
     MapReader {
         node: usize,
         boot: u64,
-        query: Option<Query>,
     },
-    /// The answer is not needed.
-    Unneeded,
-}
-
-/// A client (or a lease holder, numbered after the clients), the number of its attempt, and the
-/// request.
-#[derive(Debug, Clone)]
-pub(super) struct ClientTicket {
-    client: usize,
-    attempt: u64,
-    request: WireRequest,
-    /// The query to the state, if there is one.
-    query: Option<Query>,
 }
 
 impl World {
@@ -67,54 +48,30 @@ impl World {
             self.schedule(delay, Event::Request { node, request });
             return;
         }
-        if !target.is_up {
+        if target.process.is_none() {
             // The connection is refused, so the request certainly had no effect.
             self.trace_error(node, client, &"the node is down");
             return self.respond(node, client, attempt, Response::Refused(None));
         }
-        let operations = Arc::clone(&target.operations);
-        let shards = target.view.get();
-        let wire = self.wire(&request, &shards);
-        let (group, ask) = match operations.to_node_request(&wire) {
-            Ok(asked) => asked,
-            Err(refusal) => return self.answer(node, client, attempt, *refusal),
-        };
-        let ticket = ClientTicket { client, attempt, request: wire, query: None };
-        if !self.submit_to_replica(ReplicaId { node, group }, ask, |query| {
-            Ticket::Client(Box::new(ClientTicket { query, ..ticket }))
-        }) {
-            self.trace_error(node, client, &"the node has no replica of the group");
-            self.respond(node, client, attempt, Response::Refused(None));
-        }
+        let wire = self.wire(&request, &target.view.get());
+        self.begin_call(node, Caller::Client { client, attempt }, wire);
     }
 
-    /// Passes a request to a replica. Returns false if there is none.
-    pub(super) fn submit_to_replica(
-        &mut self,
-        at: ReplicaId,
-        ask: Ask,
-        ticket: impl FnOnce(Option<Query>) -> Ticket,
-    ) -> bool {
-        let Some(running) = self.running_mut(at) else { return false };
-        let input = match ask {
-            Ask::Write(command) => {
-                Input::Write { request: running.register_request(ticket(None)), command }
-            }
-            Ask::Read(query) | Ask::ReadLocal(query) => {
-                Input::Read { request: running.register_request(ticket(Some(query))) }
-            }
-            Ask::KeepAlive { lease } => {
-                Input::KeepAlive { request: running.register_request(ticket(None)), lease }
-            }
-        };
-        self.step(at, input);
-        true
+    /// Passes a request to the driver of a node.
+    pub(super) fn submit_to_replica(&mut self, at: ReplicaId, ask: Ask, ticket: Ticket) {
+        let Some(process) = self.process(at.node) else { return };
+        process.number_last += 1;
+        let (tag, sink) =
+            (process.number_last, Arc::new(process.spy.clone()) as Arc<dyn AnswerSink>);
+        process.requests.insert(tag, (at.group, ticket));
+        process.driver.handle().submit(vec![(tag, at.group, ask)], &sink);
+        self.wake_soon(at.node);
     }
 
     fn wire(&mut self, request: &Request, shards: &Shards) -> WireRequest {
-        let Request { key, function, session, sequence, .. } = *request;
+        let Request { key, function, session, sequence, no_forward, .. } = *request;
         let key = key_of(key);
-        let context = Some(RequestContext { session, sequence, no_forward: true });
+        let context = Some(RequestContext { session, sequence, no_forward });
         match function {
             Function::Open if shards.is_one() => {
                 OpenSessionRequest { no_forward: true, ..OpenSessionRequest::default() }.into()
@@ -136,8 +93,7 @@ impl World {
             }
             Function::Read => {
                 // Reads need no session, as in the client library.
-                let context =
-                    Some(RequestContext { no_forward: true, ..RequestContext::default() });
+                let context = Some(RequestContext { no_forward, ..RequestContext::default() });
                 GetRequest { context, key, mode: ReadMode::Linearizable.into() }.into()
             }
             Function::Write(value) => {
@@ -155,79 +111,46 @@ impl World {
         }
     }
 
-    pub(super) fn answer_read(&mut self, at: ReplicaId, request: RequestId) {
-        let Some(running) = self.running_mut(at) else { return };
-        let Some(ticket) = running.requests.remove(&request) else { return };
-        let query = match &ticket {
-            Ticket::Client(ticket) => ticket.query.clone(),
-            Ticket::Coordinator { query, .. } | Ticket::MapReader { query, .. } => query.clone(),
-            Ticket::Operator | Ticket::Unneeded => None,
-        };
-        let Some(query) = query else { return };
-        let (machine, term) = (running.machine.machine(), running.replica.term());
-        let revision = LogIndex(machine.revision());
-        match (running.machine.query(&query), ticket) {
-            (Ok(reply), Ticket::Client(ticket)) => {
-                let ClientTicket { client, attempt, request, .. } = *ticket;
-                let operations = Arc::clone(&self.nodes[at.node].operations);
-                let response =
-                    operations.translate_query_reply(&request, at.group, term, reply, revision);
-                if let Some(process) = self.clients.get(client).map(|it| it.process) {
-                    let event =
-                        format_args!("answers p{process} from its state at revision {revision}");
-                    self.trace.note(self.now, Topic::Answer(process), at, event);
-                }
-                self.answer(at.node, client, attempt, response);
+    /// The driver of a node has answered the request with this `tag`.
+    pub(super) fn handle_answer(
+        &mut self,
+        node: usize,
+        tag: u64,
+        answer: Result<Answered, NodeError>,
+    ) {
+        let asked = self.process(node).and_then(|process| process.requests.remove(&tag));
+        let Some((group, ticket)) = asked else { return };
+        let at = ReplicaId { node, group };
+        let process = if let Ticket::Call(id) = ticket { self.process_of_call(id) } else { None };
+        match (&answer, process) {
+            (Ok(Answered::Write(WriteReply { outcome, .. })), _) => {
+                self.see_acknowledgement(at, process, outcome);
             }
-            (Ok(reply), Ticket::Coordinator { task, turn, .. }) => {
-                self.coordinator_found(task, turn, reply);
+            (Ok(Answered::Read(ReadReply { revision, .. })), Some(process)) => {
+                let event =
+                    format_args!("answers p{process} from its state at revision {revision}");
+                self.trace.note(self.now, Topic::Answer(process), at, event);
             }
-            (Ok(reply), Ticket::MapReader { node, boot, .. }) => {
-                self.map_confirmed(node, boot, reply);
+            _ => {}
+        }
+        match (ticket, answer) {
+            (Ticket::Call(id), answer) => _ = self.call_answered(id, answer),
+            (Ticket::Coordinator { task, turn }, Ok(answer)) => {
+                self.coordinator_answered(task, turn, answer);
             }
-            (Ok(_), Ticket::Operator | Ticket::Unneeded) => {}
-            (Err(error), _) => {
-                let node = self.nodes[at.node].id.0;
-                self.report_violation(Violation::Crash {
-                    node,
-                    message: error.to_string(),
-                    location: None,
-                });
+            (Ticket::MapReader { node, boot }, Ok(Answered::Read(read))) => {
+                self.map_confirmed(node, boot, read.reply);
             }
+            // They ask again.
+            (Ticket::Coordinator { .. } | Ticket::MapReader { .. }, _) => {}
         }
     }
 
-    pub(super) fn handle_reply(&mut self, at: ReplicaId, request: RequestId, reply: Reply) {
-        if let Reply::Applied { outcome, .. } = &reply {
-            self.see_acknowledgement(at, request, outcome);
-        }
-        let Some(running) = self.running_mut(at) else { return };
-        let term = running.replica.term();
-        match running.requests.remove(&request) {
-            Some(Ticket::Client(ticket)) => {
-                let ClientTicket { client, attempt, request, .. } = *ticket;
-                let operations = Arc::clone(&self.nodes[at.node].operations);
-                let response = operations.translate_reply(&request, at.group, term, reply);
-                self.answer(at.node, client, attempt, response);
-            }
-            Some(Ticket::Operator) => self.operator_answered(&reply),
-            Some(Ticket::Coordinator { task, turn, .. }) => {
-                self.coordinator_answered(task, turn, reply);
-            }
-            Some(Ticket::MapReader { .. } | Ticket::Unneeded) | None => {}
-        }
-    }
-
-    fn see_acknowledgement(&mut self, at: ReplicaId, request: RequestId, outcome: &Outcome) {
-        let Some(hosted) = self.nodes[at.node].hosted.get(&at.group) else { return };
-        let Some(running) = &hosted.running else { return };
-        let moved = running.machine.machine().sharding().ownership.is_some();
-        let client = match running.requests.get(&request) {
-            Some(Ticket::Client(ticket)) => self.clients.get(ticket.client),
-            _ => None,
-        };
+    fn see_acknowledgement(&mut self, at: ReplicaId, process: Option<u64>, outcome: &Outcome) {
+        let Some(running) = self.nodes[at.node].running(at.group) else { return };
+        let moved = running.machine.sharding().ownership.is_some();
         if outcome.kind() != OutcomeKind::Done || moved {
-            if let Some(process) = client.map(|it| it.process) {
+            if let Some(process) = process {
                 let event = format_args!("answers p{process} with {:?}", outcome.kind());
                 self.trace.note(self.now, Topic::Answer(process), at, event);
             }
@@ -243,15 +166,21 @@ impl World {
         let configuration = running.replica.configuration();
         let watch = &self.groups[&at.group].watch;
         let index = LogIndex(outcome.revision);
-        let to = client.map(|it| format!(" to p{}", it.process)).unwrap_or_default();
-        let topic = Topic::Acknowledged { index: index.0, process: client.map(|it| it.process) };
+        let to = process.map(|it| format!(" to p{it}")).unwrap_or_default();
+        let topic = Topic::Acknowledged { index: index.0, process };
         self.trace.note(self.now, topic, at, format_args!("acknowledges entry {index}{to}"));
-        let result = watch.on_acknowledged(index, &running.log, configuration, durable);
+        let result = watch.on_acknowledged(index, &running.observed.log, configuration, durable);
         self.must_hold(result);
     }
 
     /// Passes a response of the store to its client.
-    fn answer(&mut self, node: usize, client: usize, attempt: u64, response: WireResponse) {
+    pub(super) fn answer(
+        &mut self,
+        node: usize,
+        client: usize,
+        attempt: u64,
+        response: WireResponse,
+    ) {
         if let WireResponse::Error(error) = &response {
             let kind = error.detail.as_ref().map(|detail| detail.kind()).unwrap_or_default();
             self.trace_error(node, client, &format_args!("{kind:?}, {}", error.message));

@@ -12,8 +12,7 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use server::bootstrap::Founders;
 use server::command::{LogCommand, Outcome, ShardAnswer, ShardQuery, ShardQuestion, ShardStep};
-use server::driver::Ask;
-use server::replica::Reply;
+use server::driver::{Answered, Ask, ReadReply};
 use server::resharding::{
     Groups, ShardMapCache, StepError, Unreached, change_map, current_map, step, with_new_group,
 };
@@ -138,7 +137,7 @@ impl World {
         for task in self.resharding.tasks.values() {
             let replica = self
                 .running_replica(ReplicaId { node: task.node, group: first })
-                .map(|it| &it.replica);
+                .map(|it| it.replica);
             task.cluster.exchange().leads = replica.is_some_and(|it| it.role() == Role::Leader);
         }
         let Some(leader) = self.leader(first) else { return };
@@ -216,25 +215,20 @@ impl World {
         let Some(leader) = self.leader(group) else { return };
         if leader == node || self.network.are_connected(node, leader) {
             let at = ReplicaId { node: leader, group };
-            self.submit_to_replica(at, ask, |query| Ticket::Coordinator {
-                task: number,
-                turn,
-                query,
-            });
+            self.submit_to_replica(at, ask, Ticket::Coordinator { task: number, turn });
         }
     }
 
-    pub(super) fn coordinator_answered(&mut self, task: u64, turn: u64, reply: Reply) {
-        // After any other answer it asks again.
-        if let Reply::Applied { outcome, .. } = reply {
-            self.tell(task, turn, Ok(Answer::Outcome(outcome)));
-        }
-    }
-
-    pub(super) fn coordinator_found(&mut self, task: u64, turn: u64, reply: QueryReply) {
-        if let QueryReply::Shards(found) = reply {
-            self.tell(task, turn, Ok(Answer::Found(found.answer)));
-        }
+    pub(super) fn coordinator_answered(&mut self, task: u64, turn: u64, answer: Answered) {
+        let answer = match answer {
+            Answered::Write(write) => Answer::Outcome(write.outcome),
+            Answered::Read(ReadReply { reply: QueryReply::Shards(found), .. }) => {
+                Answer::Found(found.answer)
+            }
+            // It asks again.
+            _ => return,
+        };
+        self.tell(task, turn, Ok(answer));
     }
 
     fn tell(&mut self, number: u64, turn: u64, answer: Result<Answer, Unreached>) {

@@ -1,11 +1,12 @@
 //! Turns the inputs, effects and states of replicas into signals. Only runs with a plan need them.
 
-use raft::eraftpb::{EntryType, MessageType};
-use server::replica::{Effects, Input, Rejection, Reply};
-use server::types::{NodeId, Role};
+use raft::eraftpb::EntryType;
+use server::replica::{Input, Replica};
+use server::types::{GroupId, NodeId, Role};
 
-use super::node::{HostedReplica, ReplicaId};
+use super::node::{Node, ReplicaId, Running};
 use super::signal::{Condition, Facts, ReplicaEvent, Signal};
+use super::spy::SeenEffects;
 use super::world::World;
 
 /// An event is recent in the period in which it happened and in the next one (microseconds).
@@ -48,10 +49,10 @@ impl Sensor {
     }
 
     /// The conditions of a running replica.
-    fn measure(&mut self, hosted: &HostedReplica) -> Option<Facts> {
-        let running = hosted.running.as_ref()?;
-        let (status, members) = (running.replica.status(), running.replica.configuration());
-        let is_old = |index| running.log.get(index).is_none_or(|it| it.term < status.term.0);
+    fn measure(&mut self, node: &Node, group: GroupId) -> Option<Facts> {
+        let Running { replica, observed, .. } = node.running(group)?;
+        let (status, members) = (replica.status(), replica.configuration());
+        let is_old = |index| observed.log.get(index).is_none_or(|it| it.term < status.term.0);
         let is_learner = members.learners.contains(&status.id.0);
         let mut progress = status.members.iter().filter_map(|member| member.progress);
         self.is_transferring &= status.role == Role::Leader;
@@ -65,18 +66,42 @@ impl Sensor {
             (Condition::Joint, members.is_joint()),
             (Condition::Changing, self.change > status.applied.0),
             (Condition::Transferring, self.is_transferring),
-            (Condition::Syncing, hosted.disk.is_writing()),
+            (Condition::Syncing, node.hosted.get(&group)?.disk.is_syncing().is_some()),
             (Condition::UnsyncedEntries, status.last_index > status.persisted),
             (Condition::UncommittedEntries, status.last_index > status.committed),
             (Condition::UnappliedEntries, status.committed > status.applied),
             (Condition::OldLastEntry, is_old(status.last_index.0)),
             (Condition::OldCommit, is_old(status.committed.0)),
             (Condition::EmptyLog, status.first_index > status.last_index),
-            (Condition::TakingSnapshot, running.begun.is_some()),
+            (Condition::TakingSnapshot, observed.is_taking_snapshot),
             (Condition::SendingSnapshot, progress.any(|it| it.snapshot)),
-            (Condition::Installing, running.install.is_some()),
-            (Condition::Asked, !running.requests.is_empty()),
+            (Condition::Installing, observed.is_installing),
+            (Condition::Asked, node.process.as_ref()?.is_asked(group)),
         ]))
+    }
+}
+
+/// An input of a replica. A message has its sender and its facts.
+pub(super) struct Sensed {
+    event: ReplicaEvent,
+    message: Option<(NodeId, Facts)>,
+}
+
+impl Sensed {
+    /// Must be called before `replica` gets the input.
+    pub(super) fn of_input(replica: &Replica, input: &Input) -> Option<Sensed> {
+        let event = ReplicaEvent::of_input(input)?;
+        let Input::Message(message) = input else { return Some(Sensed { event, message: None }) };
+        let members = replica.configuration();
+        let mut voters = members.voters.iter().chain(&members.voters_outgoing);
+        let index = message.index.max(message.get_snapshot().get_metadata().index);
+        let facts = Facts::of_tests([
+            (Condition::OlderTerm, message.term < replica.term().0),
+            (Condition::NewerTerm, message.term > replica.term().0),
+            (Condition::OldIndex, (1..replica.commit_index().0).contains(&index)),
+            (Condition::FromNonVoter, !voters.any(|voter| *voter == message.from)),
+        ]);
+        Some(Sensed { event, message: Some((NodeId(message.from), facts)) })
     }
 }
 
@@ -86,38 +111,22 @@ impl World {
         self.signal(at, Signal::Event(event), None);
     }
 
-    /// Reports an input before the replica gets it.
-    pub(super) fn sense_input(&mut self, at: ReplicaId, input: &Input) {
-        let event = self.steering.as_ref().and_then(|_| ReplicaEvent::of_input(input));
-        let Some((event, running)) = event.zip(self.running_replica(at)) else { return };
-        let Input::Message(message) = input else { return self.report_replica_event(at, event) };
-        let (replica, members) = (&running.replica, running.replica.configuration());
-        let mut voters = members.voters.iter().chain(&members.voters_outgoing);
-        let index = message.index.max(message.get_snapshot().get_metadata().index);
-        let facts = Facts::of_tests([
-            (Condition::OlderTerm, message.term < replica.term().0),
-            (Condition::NewerTerm, message.term > replica.term().0),
-            (Condition::OldIndex, (1..replica.commit_index().0).contains(&index)),
-            (Condition::FromNonVoter, !voters.any(|voter| *voter == message.from)),
-        ]);
-        self.signal(at, Signal::Event(event), Some((NodeId(message.from), facts)));
+    pub(super) fn sense_input(&mut self, at: ReplicaId, Sensed { event, message }: Sensed) {
+        self.signal(at, Signal::Event(event), message);
     }
 
-    /// Reports the effects of a replica before they are performed.
-    pub(super) fn sense_effects(&mut self, at: ReplicaId, effects: &Effects) {
-        let log_end = self.running_replica(at).map_or(0, |running| running.log.len());
+    /// Reports the effects of a replica.
+    pub(super) fn sense_effects(&mut self, at: ReplicaId, effects: &SeenEffects) {
+        let log_end = self.running_replica(at).map_or(0, |running| running.observed.log.len());
         let Some(steering) = &mut self.steering else { return };
         let sensor = steering.sensors.entry(at).or_default();
         let entries = || effects.persist.iter().flat_map(|batch| &batch.entries);
         let change = entries().rfind(|entry| entry.get_entry_type() != EntryType::EntryNormal);
         sensor.change = change.map_or(sensor.change, |entry| entry.index);
-        let has_failed = |reply: &Reply| matches!(reply, Reply::Rejected(Rejection::Transfer(_)));
-        sensor.is_transferring &= !effects.replies.iter().any(|(_, reply)| has_failed(reply));
-        let mut granted = effects.messages.iter().filter(|message| !message.reject);
-        let votes = granted.any(|it| it.get_msg_type() == MessageType::MsgRequestVoteResponse);
+        sensor.is_transferring &= !effects.ends_transfer;
         let commits_change = effects.committed.iter().any(|it| it.configuration.is_some());
         let events = [
-            (ReplicaEvent::Vote, votes),
+            (ReplicaEvent::Vote, effects.votes),
             (ReplicaEvent::Truncation, entries().any(|entry| entry.index <= log_end)),
             (ReplicaEvent::Compaction, effects.persist.iter().any(|it| it.compact.is_some())),
             (ReplicaEvent::ChangeAppended, change.is_some()),
@@ -135,8 +144,7 @@ impl World {
         if !std::mem::take(&mut sensor.is_outdated) && !has_new_role {
             return;
         }
-        let hosted = self.nodes[at.node].hosted.get(&at.group);
-        let Some(now) = hosted.and_then(|hosted| sensor.measure(hosted)) else { return };
+        let Some(now) = sensor.measure(&self.nodes[at.node], at.group) else { return };
         let before = std::mem::replace(&mut sensor.conditions, now);
         for condition in now.without(before).conditions() {
             self.signal(at, Signal::Enters(condition), None);

@@ -68,7 +68,7 @@ impl World {
         for at in victims {
             let Some(hosted) = self.hosted_mut(*at) else { continue };
             hosted.states.end_damage();
-            if hosted.running.as_ref().is_none_or(|running| running.replica.is_under_repair()) {
+            if self.running_replica(*at).is_none_or(|running| running.replica.is_under_repair()) {
                 self.trace.record_event(self.now, format_args!("{at} is mended"));
                 self.crash_node(at.node, Crash::Kill);
                 self.start_node(at.node);

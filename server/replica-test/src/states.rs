@@ -1,8 +1,8 @@
 //! The state of a replica on its disk, and the damaged states that its starts have set aside.
 
 use server::membership::Configuration;
-use server::state_machine::{Changes, MemoryStateStore, StateStore, StateStoreError, StateStores};
-use server::types::{GroupId, LogIndex};
+use server::state_machine::{Changes, MemoryStateStore, StateStore, StateStoreError};
+use server::types::LogIndex;
 
 /// The states of one replica.
 #[derive(Debug)]
@@ -43,43 +43,29 @@ impl States {
     pub(super) fn has_data(&self) -> bool {
         !self.is_damaged && self.flushed.applied().index.0 > 0
     }
-}
 
-impl StateStores for States {
-    type Store = MemoryStateStore;
-
-    fn open(&mut self, group: GroupId) -> Result<MemoryStateStore, StateStoreError> {
-        self.examine(group).map(|_| self.flushed.clone())
-    }
-
-    fn remove(&mut self, _group: GroupId) -> Result<(), StateStoreError> {
-        self.delete_all();
-        Ok(())
-    }
-
-    fn examine(&mut self, _group: GroupId) -> Result<Option<LogIndex>, StateStoreError> {
-        if self.is_damaged {
-            return Err(StateStoreError::Corrupt("a bit has flipped".to_owned()));
+    pub(super) fn read(&self) -> Result<&MemoryStateStore, StateStoreError> {
+        match self.is_damaged {
+            true => Err(StateStoreError::Corrupt("a bit has flipped".to_owned())),
+            false => Ok(&self.flushed),
         }
-        Ok(Some(self.flushed.applied().index))
     }
 
-    fn set_aside(&mut self, _group: GroupId) -> Result<(), StateStoreError> {
+    pub(super) fn set_aside(&mut self) {
         let state = std::mem::replace(&mut self.flushed, empty_state(&self.first));
         self.aside.push(AsideState { state, is_damaged: std::mem::take(&mut self.is_damaged) });
-        Ok(())
     }
 
-    fn bring_back(&mut self, _group: GroupId, least: LogIndex) -> Result<(), StateStoreError> {
+    /// Goes on with the newest intact state that was set aside, if that has the entry `least`.
+    pub(super) fn bring_back(&mut self, least: LogIndex) {
         let intact = self.aside.iter().filter(|aside| !aside.is_damaged).map(|aside| &aside.state);
         let newest = intact.max_by_key(|state| state.applied());
         if let Some(state) = newest.filter(|state| state.applied().index >= least) {
             self.flushed = state.clone();
         }
-        Ok(())
     }
 
-    fn discard_set_aside(&mut self) {
+    pub(super) fn discard_set_aside(&mut self) {
         self.aside.clear();
     }
 }

@@ -6,7 +6,7 @@ use raft::eraftpb::Message;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
-use server::replica::Input;
+use server::driver::Administer;
 
 use super::behaviour::Behaviour;
 use super::disk::Crash;
@@ -194,7 +194,7 @@ impl World {
                 return self.execute_task(group, Task::Transfer(to.map(|to| self.nodes[to].id)));
             }
             Action::Snapshot => {
-                return self.ask_replica(at, &action, |request| Input::TakeSnapshot { request });
+                return self.administer(at, Administer::TakeSnapshot);
             }
             Action::ChangeMembers => return self.do_some_task(group),
         };

@@ -5,10 +5,10 @@ use proto::kv::pipelined_request::Request;
 use proto::kv::{OpenSessionRequest, PutRequest, RequestContext, SessionStep};
 use rand::RngExt;
 
+use super::calls::Caller;
 use super::coverage::Counter;
 use super::event::Event;
-use super::node::ReplicaId;
-use super::requests::{Ticket, key_of};
+use super::requests::key_of;
 use super::setup;
 use super::world::World;
 
@@ -37,11 +37,7 @@ impl World {
         let value = self.padded_value(self.value_last);
         let put = PutRequest { context, key, value, lease: 0 };
         for request in [Request::from(open), Request::from(put)] {
-            if let Ok((group, ask)) = self.nodes[leader].operations.to_node_request(&request) {
-                self.submit_to_replica(ReplicaId { node: leader, group }, ask, |_| {
-                    Ticket::Unneeded
-                });
-            }
+            self.begin_call(leader, Caller::Nobody, request);
         }
     }
 }

@@ -67,8 +67,8 @@ impl World {
             group: GroupId(0),
         };
         let boot = self.nodes[at.node].boot;
-        let Some(running) = self.running_replica(at) else { return };
-        match running.machine.watch_hub().watch(KeyRange::all(), own.next) {
+        let Some(process) = self.process(at.node) else { return };
+        match process.driver.handle().watch(at.group, KeyRange::all(), own.next) {
             Ok(watch) => own.watch = Some((at, boot, watch)),
             Err(error) => self.watch_ended(own, error),
         }

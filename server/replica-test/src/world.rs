@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BinaryHeap};
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use planted_bugs::Bug;
 use rand::RngExt;
@@ -24,7 +24,7 @@ use super::lease_holder::LeaseHolder;
 use super::log_digest::{EntryDigest, LogDigest};
 use super::nemesis::Nemesis;
 use super::network::Network;
-use super::node::{HostedReplica, Node, ReplicaId, Running};
+use super::node::{HostedReplica, Node, Observed, ReplicaId, Running};
 use super::operator::Operator;
 use super::options::{Checks, FaultIntensity, SimulationOptions, TraceMode};
 use super::plan::Plan;
@@ -67,6 +67,8 @@ pub(super) struct World {
     pub(super) options: SimulationOptions,
     /// Virtual microseconds.
     pub(super) now: u64,
+    /// Stands for the virtual time 0 on the clock of the store's code, which uses only differences.
+    pub(super) epoch: Instant,
     queue: BinaryHeap<Scheduled>,
     order: u64,
     pub(super) nodes: Vec<Node>,
@@ -95,7 +97,6 @@ pub(super) struct World {
     pub(super) damage_rng: ChaCha8Rng,
     pub(super) client_rng: ChaCha8Rng,
     pub(super) loop_rng: ChaCha8Rng,
-    pub(super) logger: slog::Logger,
     /// The last value that was written; each write has a unique one.
     pub(super) value_last: u64,
     pub(super) process_last: u64,
@@ -198,6 +199,7 @@ impl World {
             .collect();
         World {
             now: 0,
+            epoch: Instant::now(),
             queue: BinaryHeap::new(),
             order: 0,
             nodes,
@@ -228,7 +230,6 @@ impl World {
             damage_rng: rng_stream(seed, "damaged files"),
             client_rng: rng_stream(seed, "client"),
             loop_rng: rng_stream(seed, "loop"),
-            logger: slog::Logger::root(slog::Discard, slog::o!()),
             value_last: 0,
             healed_at: None,
             last_leader: BTreeMap::new(),
@@ -251,7 +252,6 @@ impl World {
         for node in 0..self.nodes.len() {
             self.start_node(node);
             let offset = self.loop_rng.random_range(0..self.nodes[node].settings.tick);
-            self.schedule(offset, Event::Tick { node });
             self.schedule(1, Event::FlushState { node });
             if self.has_several_groups() {
                 self.schedule(offset, Event::FollowMap { node });
@@ -301,11 +301,13 @@ impl World {
                 break;
             }
             self.now = time;
+            // The test for the end is too costly for each event.
+            let may_end = matches!(event, Event::Response { .. });
             match event.node() {
                 Some(node) => _ = self.catch_panic(node, |world| world.happen(event)),
                 None => self.happen(event),
             }
-            if let Some(healed_at) = self.healed_at
+            if let Some(healed_at) = self.healed_at.filter(|_| may_end)
                 && self.clients.iter().all(Client::has_recovered)
                 && self.is_settled()
             {
@@ -317,9 +319,11 @@ impl World {
 
     fn happen(&mut self, event: Event) {
         match event {
-            Event::Tick { node } => {
-                self.schedule(self.nodes[node].settings.tick, Event::Tick { node });
-                self.tick(node);
+            Event::Turn { node, boot } => self.turn(node, boot),
+            Event::Worked { node, boot, worker } => self.worked(node, boot, worker),
+            Event::Call(id, event) => _ = self.call_goes_on(id, event),
+            Event::Forwarded { from, to, boot, request } => {
+                self.forwarded_arrives(from, to, boot, request);
             }
             Event::Arrive { from, to, group, lives, flight, message } => {
                 let paused_until = self.nodes[to].paused_until;
@@ -345,14 +349,8 @@ impl World {
             Event::SnapshotSent { at, boot, to, position, ok } => {
                 self.snapshot_sent(at, boot, to, position, ok);
             }
-            Event::TakeSnapshot { at, boot } => self.take_snapshot(at, boot),
-            Event::FinishSnapshot { at, boot } => self.finish_snapshot(at, boot),
-            Event::LogRead { at, boot, first } => self.log_read(at, boot, first),
-            Event::Wake { at, boot } => self.perform_effects(at, boot),
-            Event::DiskDone { at, boot } => self.disk_done(at, boot),
-            Event::ApplyDone { at, boot } => self.apply_done(at, boot),
             Event::FlushState { node } => {
-                self.nodes[node].flush_state();
+                self.nodes[node].flush_state(None);
                 let delay = self.disk_rng.random_range(100_000..1_500_000);
                 self.schedule(delay, Event::FlushState { node });
             }
@@ -389,12 +387,12 @@ impl World {
         self.nodes[at.node].hosted.get_mut(&at.group)
     }
 
-    pub(super) fn running_replica(&self, at: ReplicaId) -> Option<&Running> {
-        self.nodes[at.node].hosted.get(&at.group)?.running.as_ref()
+    pub(super) fn running_replica(&self, at: ReplicaId) -> Option<Running<'_>> {
+        self.nodes[at.node].running(at.group)
     }
 
-    pub(super) fn running_mut(&mut self, at: ReplicaId) -> Option<&mut Running> {
-        self.hosted_mut(at)?.running.as_mut()
+    pub(super) fn observed_mut(&mut self, at: ReplicaId) -> Option<&mut Observed> {
+        self.hosted_mut(at)?.observed.as_mut()
     }
 
     /// The facts about an existing group.

@@ -67,7 +67,7 @@ async fn a_request_ends_a_server_only_if_it_was_started_for_tests() {
     wanted.await.expect("the server wants to stop");
 }
 
-/// A node that is alone can do without Raft, and with it again; one that is not cannot.
+/// A node that is alone can change between both modes; one that is not cannot.
 #[cfg(feature = "rocksdb")]
 #[tokio::test(flavor = "multi_thread")]
 async fn a_directory_can_change_its_mode_while_the_node_is_alone() {

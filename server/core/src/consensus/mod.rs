@@ -1,18 +1,11 @@
-//! Consensus engines: raft-rs, and one for a group of one member.
+//! The consensus engine, on raft-rs.
 //!
-//! ```text
-//!            ┌─ RaftEngine   mode replicated: elections, messages, quorums
-//! Engine ────┤
-//!            └─ SoloEngine   mode single: durable is committed
-//! ```
-//!
-//! Both engines take messages, ticks and proposals, and return messages, writes and committed
-//! entries. The replica does not know which engine it has. The types of raft-rs are not visible
-//! outside, except for the protobuf messages that are sent and stored.
+//! It takes messages, ticks and proposals, and returns messages, writes and committed entries. The
+//! types of raft-rs are not visible outside, except for the protobuf messages that are sent and stored.
 
 mod admission;
+mod alone;
 mod backlog;
-mod engine;
 mod engine_ready;
 mod fingerprint;
 mod handover;
@@ -26,12 +19,10 @@ mod repair;
 mod repair_peers;
 mod repair_state;
 mod repair_votes;
-mod solo_engine;
 mod storage_health;
 
-pub use engine::{Engine, EngineKind};
+pub(crate) use alone::prepare_alone;
 pub use engine_ready::EngineReady;
 pub use raft_engine::{EngineConfig, PeerProgress, ProposeError, RaftEngine};
 pub use repair::Lack;
-pub use solo_engine::SoloEngine;
 pub use storage_health::StorageWait;

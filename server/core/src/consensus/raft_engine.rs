@@ -1,4 +1,4 @@
-//! The engine for mode replicated: raft-rs 0.7.
+//! The engine: raft-rs 0.7.
 //!
 //! Details that this interface hides:
 //! - pre-vote and check-quorum are on, and ReadIndex is `Safe`;
@@ -45,7 +45,7 @@ pub(super) const APPEND_BYTES_MAX: u64 = 1 << 20;
 /// Maximum number of unacknowledged append messages to one follower.
 const APPENDS_INFLIGHT_MAX: usize = 256;
 /// Maximum size of uncommitted entries, in bytes; further proposals are refused.
-pub(super) const UNCOMMITTED_BYTES_MAX: u64 = 64 << 20;
+const UNCOMMITTED_BYTES_MAX: u64 = 64 << 20;
 /// Maximum size of the entries given to the state machine at once, in bytes.
 const COMMITTED_BYTES_MAX: u64 = 4 << 20;
 /// The snapshot index that a new replica requests, which any snapshot satisfies.
@@ -503,6 +503,11 @@ impl RaftEngine {
     /// The entries that were handed out for persistence and are not compacted.
     pub fn log(&self) -> &LogCache {
         self.node.store()
+    }
+
+    /// The newest snapshot.
+    pub fn newest_snapshot(&self) -> Option<LogPosition> {
+        self.log().newest_snapshot().map(|(position, _)| *position)
     }
 
     /// Fixes every election timeout at this length, for a model checker that makes the ticks

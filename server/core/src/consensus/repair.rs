@@ -172,7 +172,7 @@ impl RaftEngine {
     }
 
     /// Tells a new engine that its first entries are placeholders for entries of these sizes.
-    pub(super) fn set_unloaded(&mut self, sizes: &[u32]) {
+    pub(crate) fn set_unloaded(&mut self, sizes: &[u32]) {
         self.node.mut_store().set_unloaded(sizes);
         self.repair.members = recorded_members(&self.log().hard_state);
         self.repair.has_new_members = false;

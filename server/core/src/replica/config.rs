@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use crate::consensus::EngineKind;
 use crate::log_store::LogPosition;
 use crate::membership::Configuration;
 use crate::state_machine::LeaseChange;
@@ -13,8 +12,8 @@ use crate::types::{LogIndex, NodeId, Term};
 pub struct ReplicaConfig {
     /// This replica.
     pub id: NodeId,
-    /// The consensus engine: Raft, or one for a group of one member.
-    pub engine: EngineKind,
+    /// Whether the node runs in mode single: it leads at once, and refuses a group with other members.
+    pub is_single: bool,
     /// Time between ticks.
     pub tick: Duration,
     /// Ticks without a leader after which an election starts, drawn from `[n, 2n)`.

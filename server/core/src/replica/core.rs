@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
+use super::change::MemberError;
 use super::config::{AppliedState, ReplicaConfig, ReplicaError};
 use super::effects::{Effects, Rejection, Reply};
 use super::input::Input;
@@ -19,7 +20,7 @@ use super::status::{MemberStatus, ReplicaStatus};
 use super::transfer::{Transfer, choose_transferee};
 use super::versions::Versions;
 use crate::command::{Command, LogCommand};
-use crate::consensus::{Engine, EngineConfig, EngineKind, ProposeError};
+use crate::consensus::{EngineConfig, ProposeError, RaftEngine, prepare_alone};
 use crate::log_store::{LogPosition, RecoveredLog};
 use crate::membership::Configuration;
 use crate::state_machine::LeaseChange;
@@ -29,7 +30,7 @@ use crate::types::{LogIndex, NodeId, RequestId, Role, Term};
 #[derive(Debug)]
 pub struct Replica {
     pub(super) config: ReplicaConfig,
-    pub(super) engine: Engine,
+    pub(super) engine: RaftEngine,
     pub(super) proposals: Proposals,
     pub(super) reads: Reads,
     members: Members,
@@ -57,14 +58,14 @@ struct Seen {
 }
 
 impl Replica {
-    /// Resumes a replica from the content of its log store and state store. With Raft and an empty
+    /// Resumes a replica from the content of its log store and state store. With peers and an empty
     /// state, a compacted log waits for the snapshot of a peer.
     pub fn new(
         config: ReplicaConfig,
         recovered: RecoveredLog,
         state: &AppliedState,
     ) -> Result<Replica, ReplicaError> {
-        let fitting = if config.engine == EngineKind::Raft && state.position.index.0 == 0 {
+        let fitting = if !config.is_single && state.position.index.0 == 0 {
             ConsistentLog { log: recovered, reset: false }
         } else {
             reconcile_log(recovered, state)?
@@ -76,16 +77,20 @@ impl Replica {
             seed: config.seed,
             logger: config.logger.clone(),
         };
-        let (log, reset) = (fitting.log, fitting.reset);
+        let (mut log, reset) = (fitting.log, fitting.reset);
+        if config.is_single {
+            prepare_alone(config.id, &mut log, state)?;
+        }
         let session_expiry = SessionExpiry::new(config.tick, &log.entries);
-        let mut engine = Engine::new(config.engine, &engine_config, log, state, reset)?;
-        if let Engine::Raft(raft) = &mut engine {
-            raft.set_boot(config.boot);
+        let mut engine = RaftEngine::new(&engine_config, log, state, reset)?;
+        engine.set_boot(config.boot);
+        if config.is_single {
+            engine.lead_alone()?;
         }
         let newest =
             engine.newest_snapshot().map_or(engine.log_base().index, |newest| newest.index);
         let mut replica = Replica {
-            lacks_state: matches!(&engine, Engine::Raft(raft) if raft.has_lost_state()),
+            lacks_state: engine.has_lost_state(),
             reports: Reports::default(),
             start: Start::new(state.position.index, &engine),
             engine,
@@ -128,8 +133,12 @@ impl Replica {
             Input::ChangeMembers { request, change, timeout_ticks } => {
                 let deadline = self.ticks.saturating_add(timeout_ticks);
                 let engine = &mut self.engine;
-                let started =
-                    self.members.start_change(engine, request, &change, self.ticks, deadline);
+                let started = match self.config.is_single {
+                    true => Err(MemberError::SingleMode.into()),
+                    false => {
+                        self.members.start_change(engine, request, &change, self.ticks, deadline)
+                    }
+                };
                 self.reject_unless(request, started);
             }
             Input::TransferLeader { request, to } => self.transfer_leader(request, to),
@@ -154,9 +163,7 @@ impl Replica {
                 self.effects.replies.extend(self.snapshots.on_failed(self.ticks));
             }
             Input::SnapshotSent { to, position, ok } => {
-                if let Engine::Raft(raft) = &mut self.engine {
-                    raft.transfer_ended(to);
-                }
+                self.engine.transfer_ended(to);
                 // The result of an earlier snapshot says nothing about the one that is on its way.
                 let awaited = self.engine.progress(to).and_then(|progress| progress.snapshot);
                 if awaited == Some(position.index) {
@@ -308,7 +315,7 @@ impl Replica {
     /// Feeds everything that can influence this replica's future to `hasher`.
     ///
     /// Replicas with the same fingerprint behave alike from now on, provided that `heartbeat_ticks`
-    /// is 1 (see [`Engine::fingerprint`]), requests never time out, no operator changes members,
+    /// is 1 (see [`RaftEngine::fingerprint`]), requests never time out, no operator changes members,
     /// and all members know the version that commands need.
     pub fn fingerprint(&self, hasher: &mut impl Hasher) {
         self.engine.fingerprint(hasher);
@@ -468,20 +475,16 @@ impl Replica {
         (self.engine.leader(), self.engine.term(), self.engine.configuration_index())
     }
 
-    /// The index and the term that the state must have reached before it answers a read that comes now. Under
-    /// Raft, earlier leaders may have committed more than this replica knows until an entry of its term is committed.
+    /// The index and the term that the state must have reached before it answers a read that comes now.
+    /// Earlier leaders may have committed more than this replica knows until an entry of its term is committed.
     pub fn least_for_read(&self) -> LogPosition {
-        let term = if matches!(self.engine, Engine::Raft(_)) { self.term() } else { Term(0) };
-        LogPosition { index: self.commit_index(), term }
+        LogPosition { index: self.commit_index(), term: self.term() }
     }
 
-    /// Exposes raft-rs to planted bugs, which corrupt its state in ways that no input can.
+    /// Exposes raft-rs to planted bugs, which corrupt its state in ways that no input can. None in mode single.
     #[cfg(feature = "planted-bugs")] // hook of server/planted-bugs
     pub fn raft(&mut self) -> Option<&mut raft::Raft<impl raft::Storage>> {
-        match &mut self.engine {
-            Engine::Raft(engine) => Some(engine.unchecked()),
-            Engine::Solo(_) => None,
-        }
+        (!self.config.is_single).then(|| self.engine.unchecked())
     }
 
     /// The start of the log, and its entries as (term, data). For invariants in tests, which keep

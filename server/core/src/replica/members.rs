@@ -8,7 +8,7 @@ use super::change::{MemberChange, MemberError};
 use super::effects::{Rejection, Reply};
 use super::plan::{self, Goal, Step};
 use super::status::{MemberProgress, MemberRole, MemberStatus};
-use crate::consensus::{Engine, EngineKind};
+use crate::consensus::RaftEngine;
 use crate::types::{LogIndex, NodeId, RequestId, Term};
 
 /// Maximum number of waiting requests to change the members.
@@ -63,7 +63,7 @@ impl Members {
     /// Starts an operator's change, or refuses it.
     pub(super) fn start_change(
         &mut self,
-        engine: &mut Engine,
+        engine: &mut RaftEngine,
         request: RequestId,
         change: &MemberChange,
         now: u64,
@@ -71,9 +71,6 @@ impl Members {
     ) -> Result<(), Rejection> {
         if !engine.is_leader() {
             return Err(Rejection::NotLeader { leader: engine.leader() });
-        }
-        if engine.kind() == EngineKind::Solo {
-            return Err(MemberError::SingleMode.into());
         }
         if self.pending.len() >= REQUESTS_MAX {
             return Err(Rejection::Busy);
@@ -98,7 +95,7 @@ impl Members {
     }
 
     /// Counts a tick for each learner that has caught up.
-    pub(super) fn tick(&mut self, engine: &Engine) {
+    pub(super) fn tick(&mut self, engine: &RaftEngine) {
         for node in engine.configuration().joining.keys().map(|node| NodeId(*node)) {
             let ticks = self.close.entry(node).or_default();
             *ticks = if is_close(engine, node) { *ticks + 1 } else { 0 };
@@ -106,7 +103,7 @@ impl Members {
     }
 
     /// Proposes the next step of a change, if this replica leads.
-    pub(super) fn propose_next_step(&mut self, engine: &mut Engine, now: u64) {
+    pub(super) fn propose_next_step(&mut self, engine: &mut RaftEngine, now: u64) {
         let configuration = engine.configuration();
         // A learner can be removed and added again, with an empty disk, between two ticks.
         self.close.retain(|node, _| configuration.joining.contains_key(&node.0));
@@ -136,7 +133,7 @@ impl Members {
     /// Removes and answers the requests that are complete or have timed out.
     pub(super) fn answer_finished_requests(
         &mut self,
-        engine: &Engine,
+        engine: &RaftEngine,
         applied: LogIndex,
         now: u64,
     ) -> Vec<(RequestId, Reply)> {
@@ -163,13 +160,13 @@ impl Members {
     }
 
     /// Did this member send a message lately?
-    pub(super) fn is_active(&self, engine: &Engine, node: NodeId, now: u64) -> bool {
+    pub(super) fn is_active(&self, engine: &RaftEngine, node: NodeId, now: u64) -> bool {
         node == engine.id()
             || self.heard.get(&node).is_some_and(|tick| now - tick <= self.silence_max)
     }
 
     /// All members, ascending.
-    pub(super) fn status(&self, engine: &Engine, now: u64) -> Vec<MemberStatus> {
+    pub(super) fn status(&self, engine: &RaftEngine, now: u64) -> Vec<MemberStatus> {
         let configuration = engine.configuration();
         let last = engine.last_index();
         let members = configuration.members().into_iter();
@@ -203,7 +200,7 @@ impl Members {
     }
 
     /// Refuses a step after which the reachable voters would have no quorum, not even to undo the step.
-    fn keeps_quorum(&self, engine: &Engine, step: &Step, now: u64) -> Result<(), MemberError> {
+    fn keeps_quorum(&self, engine: &RaftEngine, step: &Step, now: u64) -> Result<(), MemberError> {
         let voters = plan::voters_after(engine.configuration(), step);
         let active = voters.iter().filter(|node| self.is_active(engine, **node, now)).count();
         if active > voters.len() / 2 {
@@ -215,13 +212,13 @@ impl Members {
 }
 
 /// The number of entries that a member lacks.
-fn lag(engine: &Engine, node: NodeId) -> Option<u64> {
+fn lag(engine: &RaftEngine, node: NodeId) -> Option<u64> {
     let matched = engine.progress(node)?.matched;
     Some(engine.last_index().0.saturating_sub(matched.0))
 }
 
 /// Does this member have all but the last entries, as far as the leader knows?
-fn is_close(engine: &Engine, node: NodeId) -> bool {
+fn is_close(engine: &RaftEngine, node: NodeId) -> bool {
     let Some(progress) = engine.progress(node) else { return false };
     let has_begun = progress.matched > LogIndex(0) && progress.snapshot.is_none();
     has_begun && lag(engine, node).is_some_and(|lag| lag <= CAUGHT_UP_LAG_MAX)

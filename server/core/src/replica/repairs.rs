@@ -7,7 +7,7 @@ use raft::eraftpb::Message;
 use super::core::Replica;
 use super::effects::Rejection;
 use super::plan::MEMBERS_MAX;
-use crate::consensus::{Engine, Lack};
+use crate::consensus::{Lack, RaftEngine};
 use crate::log_store::RecoveredLog;
 use crate::types::{LogIndex, NodeId};
 
@@ -32,8 +32,8 @@ pub(super) struct Start {
 }
 
 impl Start {
-    pub(super) fn new(applied: LogIndex, engine: &Engine) -> Start {
-        let has_lost_entries = matches!(engine, Engine::Raft(raft) if raft.has_lost_entries());
+    pub(super) fn new(applied: LogIndex, engine: &RaftEngine) -> Start {
+        let has_lost_entries = engine.has_lost_entries();
         Start {
             applied,
             readable_from: engine.commit_index(),
@@ -110,15 +110,13 @@ impl Replica {
     }
 
     pub(super) fn has_removal_notice(&self) -> bool {
-        matches!(&self.engine, Engine::Raft(raft) if raft.has_removal_notice())
+        self.engine.has_removal_notice()
     }
 
     /// Gives a replica under repair the fragments of its earlier log; see
     /// [`crate::log_store::LogStore::fragments`].
     pub fn add_fragments(&mut self, fragments: Vec<RecoveredLog>) {
-        if let Engine::Raft(raft) = &mut self.engine {
-            raft.add_fragments(fragments);
-        }
+        self.engine.add_fragments(fragments);
     }
 
     pub fn repair_status(&self) -> Repairs {
@@ -132,10 +130,6 @@ impl Replica {
     }
 
     fn lack(&self) -> Option<Lack> {
-        match &self.engine {
-            _ if self.lacks_state => Some(Lack::State),
-            Engine::Raft(raft) => raft.is_marked().then_some(Lack::Log),
-            Engine::Solo(_) => None,
-        }
+        self.lacks_state.then_some(Lack::State).or(self.engine.is_marked().then_some(Lack::Log))
     }
 }

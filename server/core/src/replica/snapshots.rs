@@ -11,7 +11,7 @@ use std::hash::{Hash, Hasher};
 
 use super::config::CompactionConfig;
 use super::effects::{Rejection, Reply};
-use crate::consensus::Engine;
+use crate::consensus::RaftEngine;
 use crate::log_store::LogPosition;
 use crate::membership::Configuration;
 use crate::types::{LogIndex, NodeId, RequestId};
@@ -76,7 +76,12 @@ impl Snapshots {
     }
 
     /// Should a snapshot be taken now? Returns true once per snapshot.
-    pub(super) fn start_if_due(&mut self, engine: &Engine, applied: LogIndex, ticks: u64) -> bool {
+    pub(super) fn start_if_due(
+        &mut self,
+        engine: &RaftEngine,
+        applied: LogIndex,
+        ticks: u64,
+    ) -> bool {
         self.wanted |= engine.take_snapshot_wanted();
         if self.taking || ticks < self.not_before || engine.is_installing() {
             return false;
@@ -95,7 +100,7 @@ impl Snapshots {
     /// Compacts the log behind a new snapshot, and answers the requests for it.
     pub(super) fn on_taken(
         &mut self,
-        engine: &mut Engine,
+        engine: &mut RaftEngine,
         position: LogPosition,
         configuration: Configuration,
     ) -> Vec<(RequestId, Reply)> {
@@ -138,7 +143,7 @@ impl Snapshots {
 
     /// Compacts the entries that are kept for followers that catch up. Returns whether there were
     /// any.
-    pub(super) fn forget_kept(&mut self, engine: &mut Engine) -> bool {
+    pub(super) fn forget_kept(&mut self, engine: &mut RaftEngine) -> bool {
         if std::mem::take(&mut self.catching_up).is_empty() {
             return false;
         }
@@ -150,7 +155,7 @@ impl Snapshots {
     }
 
     /// The index up to which the log can be compacted behind a snapshot.
-    fn compact_to(&mut self, engine: &Engine, snapshot: LogIndex) -> LogIndex {
+    fn compact_to(&mut self, engine: &RaftEngine, snapshot: LogIndex) -> LogIndex {
         let CompactionConfig { snapshot_entries, snapshot_bytes, tail_entries, log_bytes_max } =
             self.config;
         let is_near = |has: u64| has.saturating_add(snapshot_entries) >= snapshot.0;

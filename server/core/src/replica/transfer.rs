@@ -6,7 +6,7 @@
 
 use super::change::TransferError;
 use super::effects::{Rejection, Reply};
-use crate::consensus::Engine;
+use crate::consensus::RaftEngine;
 use crate::types::{NodeId, RequestId};
 
 /// A transfer in progress.
@@ -29,7 +29,7 @@ impl Transfer {
     /// Starts a transfer to `to`, which must have been checked by [`choose_transferee`].
     pub(super) fn start(
         &mut self,
-        engine: &mut Engine,
+        engine: &mut RaftEngine,
         request: RequestId,
         to: NodeId,
         deadline: u64,
@@ -45,7 +45,7 @@ impl Transfer {
     /// The answer, once the transfer has succeeded or failed.
     pub(super) fn answer_if_finished(
         &mut self,
-        engine: &Engine,
+        engine: &RaftEngine,
         ticks: u64,
     ) -> Option<(RequestId, Reply)> {
         let Pending { request, to, deadline } = self.pending?;
@@ -66,7 +66,7 @@ impl Transfer {
 
 /// The next leader: the requested one, or the active voter with the longest log.
 pub(super) fn choose_transferee(
-    engine: &Engine,
+    engine: &RaftEngine,
     to: Option<NodeId>,
     is_active: impl Fn(NodeId) -> bool,
 ) -> Result<NodeId, TransferError> {

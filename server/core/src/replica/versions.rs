@@ -17,7 +17,7 @@ use raft::eraftpb::{Message, MessageType};
 use super::core::Replica;
 use super::plan::MEMBERS_MAX;
 use crate::command::COMMAND_VERSION;
-use crate::consensus::Engine;
+use crate::consensus::RaftEngine;
 use crate::types::NodeId;
 
 /// The versions that the members sent.
@@ -79,7 +79,7 @@ impl Versions {
     }
 
     /// The version that all members understand, as far as a leader knows.
-    pub(super) fn common_version(&mut self, engine: &Engine) -> u32 {
+    pub(super) fn common_version(&mut self, engine: &RaftEngine) -> u32 {
         if engine.is_leader() {
             // Members that this leader has not heard from were heard by the last one.
             let of = |member: NodeId| {

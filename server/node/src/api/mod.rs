@@ -13,7 +13,9 @@ mod status_details;
 pub(crate) use grpc::BackupService;
 #[cfg(any(test, fuzzing))]
 pub use grpc::fuzz as grpc_fuzz;
-pub use grpc::{AdminService, Api, ApiConfig, KvService, Operations};
+pub use grpc::{
+    AdminService, Api, ApiConfig, Attempt, KvService, PAUSE, Refusal, RetryBudget, Router,
+};
 pub use grpc_middleware::GrpcMiddleware;
 #[cfg(any(test, fuzzing))]
 pub use http::fuzz as http_fuzz;

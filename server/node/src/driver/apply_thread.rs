@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::mpsc::{Receiver, Sender, channel};
+use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use prost::Message as _;
@@ -17,14 +17,16 @@ use server_core::state_machine::{
     StateMachine, StateMachineConfig, StateMachineError, StateSize, StateStore, StateStores,
 };
 use server_core::types::{GroupId, LogIndex};
-use server_core::watch::{WatchFeed, WatchHub, WatchLimits};
+use server_core::watch::{WatchFeed, WatchLimits};
 
 use super::group::{AddedState, ApplyTask, Completion};
 use super::housekeeping::HousekeepingTask;
 use super::inbox::{Inbox, PendingRead, Urgency};
+use super::memory::Memory;
 use super::messages::{NodeError, ReadReply};
 use super::reply_to::WakeList;
 use super::storage_watch::Activity;
+use super::tasks::{Report, Tasks};
 use crate::layers::{Layers, StateMachineLayer};
 use crate::metrics::{GroupMetrics, Metrics};
 
@@ -44,7 +46,7 @@ pub(super) fn state_sizes<S: StateStores>(machines: &Machines<S>) -> BTreeMap<Gr
 
 /// The state machine of a group, and the feed that reports its changes to watches.
 #[derive(Debug)]
-pub struct Machine<S: StateStores> {
+pub(super) struct Machine<S: StateStores> {
     machine: StateMachine<S::Store>,
     layer: Box<dyn StateMachineLayer>,
     feed: WatchFeed,
@@ -55,18 +57,18 @@ pub struct Machine<S: StateStores> {
 
 /// The configuration that the state machines of a node share.
 #[derive(Debug, Clone)]
-pub struct MachinesConfig {
+pub(super) struct MachinesConfig {
     /// Limits of the changes that watches can read.
-    pub watch: WatchLimits,
+    pub(super) watch: WatchLimits,
     /// Metrics of the node.
-    pub metrics: Arc<Metrics>,
+    pub(super) metrics: Arc<Metrics>,
     /// The layers of the node.
-    pub layers: Arc<dyn Layers>,
+    pub(super) layers: Arc<dyn Layers>,
 }
 
 impl<S: StateStores> Machine<S> {
     /// Opens the state machine of a group.
-    pub fn open(
+    pub(super) fn open(
         states: &mut S,
         group: GroupId,
         config: &MachinesConfig,
@@ -85,7 +87,7 @@ impl<S: StateStores> Machine<S> {
     }
 
     /// The state machine.
-    pub fn machine(&self) -> &StateMachine<S::Store> {
+    pub(super) fn machine(&self) -> &StateMachine<S::Store> {
         &self.machine
     }
 
@@ -94,13 +96,11 @@ impl<S: StateStores> Machine<S> {
         Ok(self.machine.store().persist_owner()?)
     }
 
-    /// The hub at which watches start.
-    pub fn watch_hub(&self) -> WatchHub {
-        self.feed.hub()
-    }
-
     /// Applies the entries after the last applied one, and reports the changes to watches.
-    pub fn apply(&mut self, entries: &[CommittedEntry]) -> Result<Applied, StateMachineError> {
+    pub(super) fn apply(
+        &mut self,
+        entries: &[CommittedEntry],
+    ) -> Result<Applied, StateMachineError> {
         let mut applied = self.layer.apply(&mut self.machine, entries)?;
         let events = std::mem::take(&mut applied.events);
         self.end_watches();
@@ -110,12 +110,12 @@ impl<S: StateStores> Machine<S> {
     }
 
     /// Answers a question; see [`StateMachine::query`].
-    pub fn query(&self, query: &Query) -> Result<QueryReply, StateMachineError> {
+    pub(super) fn query(&self, query: &Query) -> Result<QueryReply, StateMachineError> {
         self.layer.query(&self.machine, query)
     }
 
     /// Replaces the state by a snapshot. Watches that have not seen all of its changes end.
-    pub fn install(&mut self, received: ReceivedSnapshot) -> Result<(), StateMachineError> {
+    pub(super) fn install(&mut self, received: ReceivedSnapshot) -> Result<(), StateMachineError> {
         let layer = &mut self.layer;
         self.machine.switch_state(|store| {
             layer.before_install(store)?;
@@ -130,7 +130,7 @@ impl<S: StateStores> Machine<S> {
     }
 
     /// Begins a snapshot; see [`StateMachine::begin_snapshot`].
-    pub fn begin_snapshot(&mut self, first: &Configuration) -> SnapshotWork {
+    pub(super) fn begin_snapshot(&mut self, first: &Configuration) -> SnapshotWork {
         let work = self.machine.begin_snapshot(first);
         self.layer.snapshot_work(self.machine.store(), work)
     }
@@ -176,8 +176,12 @@ pub(super) struct ApplyThread<S: StateStores> {
     pub(super) chores: Sender<HousekeepingTask<S>>,
     pub(super) config: MachinesConfig,
     /// Tasks of the core thread, one list per turn.
-    pub(super) tasks: Receiver<Vec<ApplyTask>>,
-    pub(super) inbox: Arc<Inbox>,
+    pub(super) tasks: Tasks<Vec<ApplyTask>>,
+    /// The rest of a list whose outcomes had become too large for one step.
+    pub(super) left: VecDeque<ApplyTask>,
+    /// Disconnects when the core thread has taken those outcomes.
+    pub(super) awaited: Option<Receiver<()>>,
+    pub(super) memory: Memory,
     pub(super) metrics: Arc<Metrics>,
     pub(super) activity: Activity,
     /// Number of reads in the queue.
@@ -188,30 +192,43 @@ pub(super) struct ApplyThread<S: StateStores> {
 
 impl<S: StateStores> ApplyThread<S> {
     /// Runs until the core thread is gone and everything is applied.
-    pub(super) fn run(mut self) -> Result<(), StateMachineError> {
-        let activity = self.activity.clone();
-        while let Ok(tasks) = self.tasks.recv() {
-            let mut completions = Vec::new();
-            let mut urgency = Urgency::CanWait;
-            let mut tasks = VecDeque::from(tasks);
-            while let Some(task) = tasks.pop_front() {
-                if !matches!(task, ApplyTask::Entries { urgent: false, .. } | ApplyTask::Measure) {
-                    urgency = Urgency::Now;
-                }
-                completions.extend(activity.track(|| self.perform(task, &mut tasks))?);
-                if self.outcome_bytes >= OUTCOME_BYTES_MAX {
-                    self.outcome_bytes = 0;
-                    let (waiter, taken) = channel();
-                    completions.push(Completion::Awaited(waiter));
-                    self.inbox.push_completions(completions.drain(..), Urgency::Now);
-                    let _ = taken.recv();
-                }
-            }
-            if !completions.is_empty() {
-                self.inbox.push_completions(completions, urgency);
+    pub(super) fn run(mut self, inbox: &Inbox) -> Result<(), StateMachineError> {
+        while !self.left.is_empty() || self.tasks.wait() {
+            inbox.report(self.step()?);
+            if let Some(taken) = self.awaited.take() {
+                let _ = taken.recv();
             }
         }
         Ok(())
+    }
+
+    /// Whether the thread has tasks, and need not wait for the core thread.
+    pub(super) fn can_step(&mut self) -> bool {
+        self.awaited.take_if(|taken| taken.try_recv() == Err(TryRecvError::Disconnected));
+        self.awaited.is_none() && (!self.left.is_empty() || self.tasks.peek().is_some())
+    }
+
+    /// Performs the tasks of one turn of the core thread, or as many as have outcomes of a limited size.
+    pub(super) fn step(&mut self) -> Result<Report, StateMachineError> {
+        let activity = self.activity.clone();
+        let mut tasks = std::mem::take(&mut self.left);
+        if tasks.is_empty() {
+            tasks = self.tasks.take().unwrap_or_default().into();
+        }
+        let mut report = Report { completions: Vec::new(), urgency: Urgency::CanWait };
+        while let Some(task) = tasks.pop_front() {
+            if !matches!(task, ApplyTask::Entries { urgent: false, .. } | ApplyTask::Measure) {
+                report.urgency = Urgency::Now;
+            }
+            report.completions.extend(activity.track(|| self.perform(task, &mut tasks))?);
+            if self.outcome_bytes >= OUTCOME_BYTES_MAX {
+                let (waiter, taken) = channel();
+                (self.outcome_bytes, self.awaited, self.left) = (0, Some(taken), tasks);
+                report.completions.push(Completion::Awaited(waiter));
+                return Ok(Report { urgency: Urgency::Now, ..report });
+            }
+        }
+        Ok(report)
     }
 
     /// Performs a task, or a part of it. The rest goes to the front of `later`.
@@ -359,7 +376,7 @@ impl<S: StateStores> ApplyThread<S> {
         // The rings of the other groups keep their sizes, so a further one gets the least share.
         let groups =
             if self.machines.is_empty() { 1 } else { server_core::shard::SHARDS_MAX as usize };
-        let watch = super::node::watch_limits(groups);
+        let watch = self.memory.watch_limits(groups);
         let config = MachinesConfig { watch, ..self.config.clone() };
         let machine = Machine::open(&mut *states, group, &config)?;
         drop(states);

@@ -119,14 +119,7 @@ impl CoreThread {
             self.wait_for_bootstrap(&founders);
         }
         loop {
-            let intake = if self.outbox.is_backlogged() {
-                QueueSelection::CompletionsOnly
-            } else {
-                QueueSelection::Everything
-            };
-            let tick = self.ticker.next_tick_time();
-            let deadline = self.idle_timers.next_idle_time().map_or(tick, |at| at.min(tick));
-            let taken = self.inbox.take(intake, deadline);
+            let taken = self.inbox.take(self.intake(), self.next_turn());
             if taken.closed {
                 for (_, lane) in taken.lanes {
                     refuse_all(lane.requests, NodeError::Stopping);
@@ -135,20 +128,39 @@ impl CoreThread {
                 // that the outcome is unknown.
                 return Ok(());
             }
-            self.step_all(taken);
-            let touched = self.groups.take_touched();
-            for group in &touched {
-                self.perform(*group);
-            }
-            self.outbox.flush();
-            for group in touched {
-                if let Some(hosted) = self.groups.get_mut(group) {
-                    if let Some(repairs) = hosted.new_repairs() {
-                        self.metrics.group(group.0).repair.set(repairs.own.is_some().into());
-                        self.directory.set_repairs(group, repairs);
-                    }
-                    hosted.publish_status(group);
+            self.turn(taken, Instant::now());
+        }
+    }
+
+    /// The queues that the next turn may take from.
+    pub(super) fn intake(&self) -> QueueSelection {
+        match self.outbox.is_backlogged() {
+            true => QueueSelection::CompletionsOnly,
+            false => QueueSelection::Everything,
+        }
+    }
+
+    /// The time of the next turn, unless inputs come earlier.
+    pub(super) fn next_turn(&self) -> Instant {
+        let tick = self.ticker.next_tick_time();
+        self.idle_timers.next_idle_time().map_or(tick, |at| at.min(tick))
+    }
+
+    /// Feeds the `taken` inputs and the ticks that are due to the replicas, and performs their effects.
+    pub(super) fn turn(&mut self, taken: Taken, now: Instant) {
+        self.step_all(taken, now);
+        let touched = self.groups.take_touched();
+        for group in &touched {
+            self.perform(*group, now);
+        }
+        self.outbox.flush();
+        for group in touched {
+            if let Some(hosted) = self.groups.get_mut(group) {
+                if let Some(repairs) = hosted.new_repairs() {
+                    self.metrics.group(group.0).repair.set(repairs.own.is_some().into());
+                    self.directory.set_repairs(group, repairs);
                 }
+                hosted.publish_status(group);
             }
         }
     }
@@ -182,9 +194,9 @@ impl CoreThread {
 
     /// Feeds one turn's inputs to the replicas. Ticks come last, so that after a pause they see the waiting messages
     /// before time passes.
-    fn step_all(&mut self, taken: Taken) {
+    fn step_all(&mut self, taken: Taken, now: Instant) {
         for completion in taken.completions {
-            self.complete(completion);
+            self.complete(completion, now);
         }
         for change in taken.changes {
             self.changes.begin(change, &mut self.groups, &mut self.outbox);
@@ -207,9 +219,10 @@ impl CoreThread {
                 hosted.step(Input::Unreachable(peer));
             }
         }
-        let now = Instant::now();
         for group in self.idle_timers.take_idle_groups(now) {
-            if let Some(hosted) = self.groups.get_for_input(group) {
+            if !self.groups.has_had_input(group)
+                && let Some(hosted) = self.groups.get_for_input(group)
+            {
                 hosted.step(Input::Idle);
             }
         }
@@ -248,7 +261,7 @@ impl CoreThread {
         self.metrics.inbox_messages.set(messages as u64);
     }
 
-    fn complete(&mut self, completion: Completion) {
+    fn complete(&mut self, completion: Completion, now: Instant) {
         if let Completion::LogRemoved { group } = completion {
             self.peers.voters(group, BTreeSet::new());
         }
@@ -321,7 +334,7 @@ impl CoreThread {
             Completion::Awaited(waiter) => drop(waiter),
             Completion::Measured(sizes) => {
                 if let Some(space) = &mut self.space {
-                    space.on_sizes_measured(Instant::now(), sizes);
+                    space.on_sizes_measured(now, sizes);
                 }
             }
             Completion::Compacted(compacted) => {
@@ -331,12 +344,12 @@ impl CoreThread {
                         outbox: &mut self.outbox,
                         request_ids: &mut self.request_ids,
                     };
-                    space.reclaimer.on_compacted(Instant::now(), compacted, parts);
+                    space.reclaimer.on_compacted(now, compacted, parts);
                 }
             }
             Completion::Scrubbed(progress) => {
                 if let Some(scrubber) = &mut self.scrubber {
-                    scrubber.step_ended(Instant::now(), progress);
+                    scrubber.step_ended(now, progress);
                 }
             }
             Completion::LogRead { group, first, entries } => {
@@ -410,7 +423,7 @@ impl CoreThread {
         self.outbox.serve(group, local_reads, LogPosition::default());
     }
 
-    fn perform(&mut self, group: GroupId) {
+    fn perform(&mut self, group: GroupId, now: Instant) {
         let Some(hosted) = self.groups.get_mut(group) else { return };
         let effects = hosted.take_effects();
         if let Some(voters) = hosted.new_voters() {
@@ -450,7 +463,7 @@ impl CoreThread {
         self.outbox.persist(group, effects.persist);
         let is_awaited = hosted.is_leader() || hosted.replica().is_replaying();
         self.outbox.apply(group, effects.committed, is_awaited);
-        self.idle_timers.restart(group, hosted.awaits_idle(), Instant::now());
+        self.idle_timers.restart(group, hosted.awaits_idle(), now);
         let installed = effects.install.map(|install| install.position);
         if let Some(received) = hosted.take_received(installed) {
             self.outbox.change_state(ApplyTask::Install { group, received });

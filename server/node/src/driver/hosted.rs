@@ -261,6 +261,11 @@ impl HostedGroups {
         Some(hosted)
     }
 
+    /// Whether the replica of `group` has had an input in this turn.
+    pub(super) fn has_had_input(&self, group: GroupId) -> bool {
+        self.hosted.get(&group).is_some_and(|hosted| hosted.touched)
+    }
+
     pub(super) fn tick_all(&mut self, wait: StorageWait) {
         for (group, hosted) in &mut self.hosted {
             hosted.replica.watch_storage(wait);
@@ -294,6 +299,10 @@ impl HostedGroups {
             None => false,
         });
         touched
+    }
+
+    pub(super) fn replica(&self, group: GroupId) -> Option<&Replica> {
+        self.hosted.get(&group).map(|hosted| &hosted.replica)
     }
 
     pub(super) fn get_mut(&mut self, group: GroupId) -> Option<&mut Hosted> {

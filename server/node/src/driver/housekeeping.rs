@@ -1,6 +1,5 @@
 //! The thread for slow work on states, such as snapshots, so that no group has to wait for it.
 
-use std::sync::mpsc::Receiver;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use server_core::state_machine::{
@@ -11,8 +10,9 @@ use server_core::types::GroupId;
 
 use super::apply_thread::Machine;
 use super::group::Completion;
-use super::inbox::{Inbox, Urgency};
+use super::inbox::Inbox;
 use super::scrub::ScrubbedDirectory;
+use super::tasks::{Report, Tasks};
 use crate::metrics::Metrics;
 
 /// A task of the thread. Tasks are performed in order.
@@ -35,48 +35,51 @@ pub(super) enum HousekeepingTask<S: StateStores> {
 
 /// The state of the thread.
 pub(super) struct Housekeeping<S: StateStores> {
-    pub(super) chores: Receiver<HousekeepingTask<S>>,
+    pub(super) chores: Tasks<HousekeepingTask<S>>,
     pub(super) states: Arc<Mutex<S>>,
     pub(super) directory: Option<Box<dyn ScrubbedDirectory>>,
-    pub(super) inbox: Arc<Inbox>,
     pub(super) metrics: Arc<Metrics>,
 }
 
 impl<S: StateStores> Housekeeping<S> {
     /// Runs until the apply thread has ended and all tasks are done.
-    pub(super) fn run(self) -> Result<(), StateMachineError> {
-        while let Ok(chore) = self.chores.recv() {
-            let completion = match chore {
-                HousekeepingTask::TakeSnapshot { group, work } => {
-                    self.take_snapshot(group, work)?
-                }
-                HousekeepingTask::Compact(work) => Completion::Compacted(work()),
-                HousekeepingTask::Scrub(work) => Completion::Scrubbed(work()?),
-                HousekeepingTask::ScrubFiles => {
-                    let damaged = self.directory.as_ref().map_or(0, |data| data.mend_small_files());
-                    Completion::Scrubbed(ScrubProgress { damaged, ..ScrubProgress::COMPLETE })
-                }
-                HousekeepingTask::EndForRepair(states) => {
-                    if let Some(directory) = &self.directory {
-                        directory.prepare_repair(&states);
-                    }
-                    let reason =
-                        "the scrub has found damage, and the next start repairs it from a peer";
-                    return Err(StateStoreError::Corrupt(reason.to_owned()).into());
-                }
-                HousekeepingTask::DiscardSetAside => {
-                    self.states.lock().unwrap_or_else(PoisonError::into_inner).discard_set_aside();
-                    continue;
-                }
-                HousekeepingTask::Remove { group, machine } => {
-                    drop(machine);
-                    self.states.lock().unwrap_or_else(PoisonError::into_inner).remove(group)?;
-                    Completion::StateRemoved { group }
-                }
-            };
-            self.inbox.push_completions([completion], Urgency::Now);
+    pub(super) fn run(mut self, inbox: &Inbox) -> Result<(), StateMachineError> {
+        while self.chores.wait() {
+            inbox.report(self.step()?);
         }
         Ok(())
+    }
+
+    /// Performs one task.
+    pub(super) fn step(&mut self) -> Result<Report, StateMachineError> {
+        let Some(chore) = self.chores.take() else { return Ok(Report::urgent(None)) };
+        let completion = match chore {
+            HousekeepingTask::TakeSnapshot { group, work } => self.take_snapshot(group, work)?,
+            HousekeepingTask::Compact(work) => Completion::Compacted(work()),
+            HousekeepingTask::Scrub(work) => Completion::Scrubbed(work()?),
+            HousekeepingTask::ScrubFiles => {
+                let damaged = self.directory.as_ref().map_or(0, |data| data.mend_small_files());
+                Completion::Scrubbed(ScrubProgress { damaged, ..ScrubProgress::COMPLETE })
+            }
+            HousekeepingTask::EndForRepair(states) => {
+                if let Some(directory) = &self.directory {
+                    directory.prepare_repair(&states);
+                }
+                let reason =
+                    "the scrub has found damage, and the next start repairs it from a peer";
+                return Err(StateStoreError::Corrupt(reason.to_owned()).into());
+            }
+            HousekeepingTask::DiscardSetAside => {
+                self.states.lock().unwrap_or_else(PoisonError::into_inner).discard_set_aside();
+                return Ok(Report::urgent(None));
+            }
+            HousekeepingTask::Remove { group, machine } => {
+                drop(machine);
+                self.states.lock().unwrap_or_else(PoisonError::into_inner).remove(group)?;
+                Completion::StateRemoved { group }
+            }
+        };
+        Ok(Report::urgent(Some(completion)))
     }
 
     /// Fails if the state is damaged: the next start repairs it.

@@ -19,6 +19,7 @@ use super::group::{Completion, GroupChange, GroupError};
 use super::messages::{KeptAlive, NodeError, ReadReply, WriteReply};
 use super::reply_to::{ReplyTo, WakeList};
 use super::snapshot_io::IncomingSnapshot;
+use super::tasks::Report;
 
 /// Maximum number of queued client requests, for all groups together.
 const REQUESTS_MAX: usize = 16_384;
@@ -215,6 +216,26 @@ impl Queues {
         self.lanes.entry(group).or_default().requests.push_back(request);
     }
 
+    fn take(&mut self, intake: QueueSelection) -> Taken {
+        let mut taken = Taken {
+            completions: mem::take(&mut self.completions),
+            changes: Vec::new(),
+            snapshots: Vec::new(),
+            lanes: Vec::new(),
+            closed: self.closed,
+        };
+        if self.closed {
+            taken.lanes = mem::take(&mut self.lanes).into_iter().collect();
+        } else if intake == QueueSelection::Everything {
+            taken.lanes = self.take_turn();
+        }
+        if intake == QueueSelection::Everything || self.closed {
+            taken.changes = mem::take(&mut self.changes);
+            taken.snapshots = mem::take(&mut self.snapshots);
+        }
+        taken
+    }
+
     fn take_turn(&mut self) -> Vec<(GroupId, Lane)> {
         let mut taken = Vec::with_capacity(self.lanes.len());
         let total = &mut self.total;
@@ -340,6 +361,18 @@ impl Inbox {
         }
     }
 
+    /// Adds the completions of a worker thread's step.
+    pub(super) fn report(&self, Report { completions, urgency }: Report) {
+        if !completions.is_empty() {
+            self.push_completions(completions, urgency);
+        }
+    }
+
+    /// Whether a turn would have inputs.
+    pub(super) fn has_any(&self, intake: QueueSelection) -> bool {
+        self.lock().has_any(intake)
+    }
+
     /// The number of waiting requests and messages.
     pub(super) fn lengths(&self) -> (usize, usize) {
         let queues = self.lock();
@@ -359,23 +392,12 @@ impl Inbox {
             queues = woken.unwrap_or_else(PoisonError::into_inner).0;
             queues.waiting = false;
         }
-        let mut taken = Taken {
-            completions: mem::take(&mut queues.completions),
-            changes: Vec::new(),
-            snapshots: Vec::new(),
-            lanes: Vec::new(),
-            closed: queues.closed,
-        };
-        if queues.closed {
-            taken.lanes = mem::take(&mut queues.lanes).into_iter().collect();
-        } else if intake == QueueSelection::Everything {
-            taken.lanes = queues.take_turn();
-        }
-        if intake == QueueSelection::Everything || queues.closed {
-            taken.changes = mem::take(&mut queues.changes);
-            taken.snapshots = mem::take(&mut queues.snapshots);
-        }
-        taken
+        queues.take(intake)
+    }
+
+    /// Takes the inputs of one turn, if there are any.
+    pub(super) fn take_now(&self, intake: QueueSelection) -> Taken {
+        self.lock().take(intake)
     }
 
     /// Refuses requests and messages from now on.

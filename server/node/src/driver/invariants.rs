@@ -43,7 +43,7 @@ impl Invariants {
     /// For a replica that has just read its log and its state.
     pub(super) fn new(start: &ReplicaStatus) -> Invariants {
         let flushed = start.applied.max(start.snapshot.unwrap_or_default().index);
-        Invariants { durable: start.last_index, flushed, ..Invariants::default() }
+        Invariants { durable: start.persisted, flushed, ..Invariants::default() }
     }
 
     pub(super) fn is_enabled(&self) -> bool {

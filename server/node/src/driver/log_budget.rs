@@ -2,10 +2,6 @@
 
 use server_core::replica::Replica;
 
-/// Maximum size of the entries in memory, for all groups together. New entries stay in memory until they are applied,
-/// and have limits of their own.
-const MEMORY_BYTES_MAX: u64 = 128 << 20;
-
 /// The limits for the logs of all groups.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct LogBudget {
@@ -15,8 +11,8 @@ pub(super) struct LogBudget {
 }
 
 impl LogBudget {
-    pub(super) fn new(kept_bytes_max: u64) -> LogBudget {
-        LogBudget { memory_bytes_max: MEMORY_BYTES_MAX, kept_bytes_max }
+    pub(super) fn new(memory_bytes_max: u64, kept_bytes_max: u64) -> LogBudget {
+        LogBudget { memory_bytes_max, kept_bytes_max }
     }
 
     /// Size of the entries that each of `groups` groups may load at the start.
@@ -57,7 +53,6 @@ mod tests {
     use super::*;
     use crate::driver::tests::replica_config;
     use server_core::command::{Command, LogCommand, Put};
-    use server_core::consensus::EngineKind;
     use server_core::log_store::RecoveredLog;
     use server_core::membership::Configuration;
     use server_core::replica::{AppliedState, Input, ReplicaConfig};
@@ -65,7 +60,7 @@ mod tests {
 
     /// A replica that has written and applied this many entries of a kilobyte each.
     fn replica(entries: u64) -> Replica {
-        let config = ReplicaConfig { engine: EngineKind::Solo, ..replica_config() };
+        let config = ReplicaConfig { is_single: true, ..replica_config() };
         let configuration = Configuration { voters: vec![1], ..Configuration::default() };
         let state = AppliedState { configuration, ..AppliedState::default() };
         let mut replica = Replica::new(config, RecoveredLog::default(), &state).unwrap();

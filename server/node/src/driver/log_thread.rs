@@ -1,9 +1,7 @@
 //! The thread that owns the log store. It writes the batches of all groups together (group commit).
 
 use std::collections::BTreeMap;
-use std::mem;
 use std::sync::Arc;
-use std::sync::mpsc::Receiver;
 use std::time::Instant;
 
 use serde::{Deserialize, Serialize};
@@ -13,8 +11,9 @@ use server_core::state_machine::ScrubProgress;
 use server_core::types::{GroupId, PersistNumber};
 
 use super::group::{Completion, LogTask, persist_bytes};
-use super::inbox::{Inbox, Urgency};
+use super::inbox::Inbox;
 use super::storage_watch::Activity;
+use super::tasks::{Report, Tasks};
 use crate::metrics::Metrics;
 
 /// Maximum size of the entries in one write. Further entries wait for the next one.
@@ -38,8 +37,7 @@ pub enum Fsync {
 /// The state of the log thread.
 pub(super) struct LogThread {
     pub(super) store: Box<dyn LogStore>,
-    pub(super) tasks: Receiver<LogTask>,
-    pub(super) inbox: Arc<Inbox>,
+    pub(super) tasks: Tasks<LogTask>,
     pub(super) fsync: Fsync,
     pub(super) activity: Activity,
     pub(super) metrics: Arc<Metrics>,
@@ -76,43 +74,39 @@ impl GroupCommit {
 
 impl LogThread {
     /// Runs until the core thread has ended and all batches are written.
-    pub(super) fn run(mut self) -> Result<(), LogStoreError> {
-        while let Ok(first) = self.tasks.recv() {
-            let mut commit = GroupCommit::default();
-            let mut next = Some(first);
-            while let Some(task) = next {
-                next = None;
-                match task {
-                    LogTask::Write(writes) => {
-                        commit.add(writes);
-                        if commit.bytes < GROUP_COMMIT_BYTES_MAX {
-                            next = self.tasks.try_recv().ok();
-                        }
-                    }
-                    LogTask::WriteDurably(writes) => {
-                        commit.add(writes);
-                        commit.forces_sync = true;
-                    }
-                    LogTask::Add { .. }
-                    | LogTask::Remove { .. }
-                    | LogTask::Read { .. }
-                    | LogTask::Scrub { .. }
-                    | LogTask::ReadFragments(_)
-                    | LogTask::DiscardSetAside => {
-                        self.write(mem::take(&mut commit))?;
-                        self.activity.clone().track(|| self.perform(task))?;
-                    }
-                }
-            }
-            self.write(commit)?;
+    pub(super) fn run(mut self, inbox: &Inbox) -> Result<(), LogStoreError> {
+        while self.tasks.wait() {
+            inbox.report(self.step()?);
         }
         Ok(())
     }
 
+    /// Commits the writes at the front of the queue together, or performs one other task.
+    pub(super) fn step(&mut self) -> Result<Report, LogStoreError> {
+        let mut commit = GroupCommit::default();
+        while let Some(task) = self.tasks.take() {
+            match task {
+                LogTask::Write(writes) => commit.add(writes),
+                LogTask::WriteDurably(writes) => {
+                    commit.add(writes);
+                    commit.forces_sync = true;
+                }
+                _ => return self.activity.clone().track(|| self.perform(task)).map(Report::urgent),
+            }
+            let is_full = commit.forces_sync || commit.bytes >= GROUP_COMMIT_BYTES_MAX;
+            if is_full
+                || !matches!(self.tasks.peek(), Some(LogTask::Write(_) | LogTask::WriteDurably(_)))
+            {
+                break;
+            }
+        }
+        self.write(commit).map(Report::urgent)
+    }
+
     /// Performs one write and at most one sync.
-    fn write(&mut self, commit: GroupCommit) -> Result<(), LogStoreError> {
+    fn write(&mut self, commit: GroupCommit) -> Result<Option<Completion>, LogStoreError> {
         if commit.batches.is_empty() {
-            return Ok(());
+            return Ok(None);
         }
         let sync = commit.forces_sync || (commit.must_sync && self.fsync == Fsync::Always);
         let started = Instant::now();
@@ -122,8 +116,7 @@ impl LogThread {
         }
         let compactions = commit.batches.iter().filter(|batch| batch.compact.is_some()).count();
         self.metrics.compactions.add(compactions as u64);
-        self.inbox.push_completions([commit.completion(&*self.store)], Urgency::Now);
-        Ok(())
+        Ok(Some(commit.completion(&*self.store)))
     }
 
     fn scrub(&mut self, bytes_max: u64) -> Result<ScrubProgress, LogStoreError> {
@@ -138,7 +131,7 @@ impl LogThread {
 
     /// Adds or removes a group, or reads entries. If a group cannot be added, only that request
     /// fails.
-    fn perform(&mut self, task: LogTask) -> Result<(), LogStoreError> {
+    fn perform(&mut self, task: LogTask) -> Result<Option<Completion>, LogStoreError> {
         let completion = match task {
             LogTask::Add { group, configuration } => {
                 let added: Result<RecoveredLog, LogStoreError> = self
@@ -163,13 +156,12 @@ impl LogThread {
             }
             LogTask::DiscardSetAside => {
                 self.store.discard_set_aside();
-                return Ok(());
+                return Ok(None);
             }
             LogTask::Write(_) | LogTask::WriteDurably(_) => {
                 unreachable!("writes are committed, not performed one by one")
             }
         };
-        self.inbox.push_completions([completion], Urgency::Now);
-        Ok(())
+        Ok(Some(completion))
     }
 }

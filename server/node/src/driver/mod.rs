@@ -11,7 +11,8 @@
 //! ```
 //!
 //! A node hosts one replica of each of its groups. All groups share the threads, and each message
-//! between the threads names its group.
+//! between the threads names its group. Each thread only waits for its queue and calls a step function; the in-process
+//! simulation calls the same functions (`steps.rs`).
 //!
 //! Invariants:
 //! - the core thread never waits for another thread: its queues to the log and apply threads have
@@ -44,6 +45,7 @@ mod inbox;
 mod invariants;
 mod log_budget;
 mod log_thread;
+mod memory;
 mod messages;
 mod node;
 mod reclaimer;
@@ -53,23 +55,28 @@ mod scrub;
 mod scrub_repair;
 mod snapshot_io;
 mod space_keeper;
+mod start;
+mod steps;
 mod storage_watch;
 mod stores;
+mod tasks;
 mod ticker;
 
 pub use administration::{Administer, Administered};
-pub use apply_thread::{Machine, MachinesConfig};
 pub use core_thread::PeerSender;
 pub use critical_thread::EXIT_STORAGE;
 pub use directory::Leadership;
 pub use group::GroupError;
 pub(crate) use inbox::message_bytes;
 pub use log_thread::Fsync;
+pub use memory::Memory;
 pub use messages::{Answered, Ask, KeptAlive, NodeError, ReadReply, WriteReply};
 pub use node::{Node, NodeConfig, NodeHandle, StartError};
 pub use reply_to::AnswerSink;
 pub use snapshot_io::{OutgoingSnapshot, SnapshotCallback};
-pub use stores::prepare_state;
+pub use start::Parts;
+pub use steps::{Driver, StepError, Worker};
+pub use tasks::Report;
 #[cfg(feature = "rocksdb")]
 pub(crate) use {node::OnDisk, scrub::ScrubbedDirectory};
 

@@ -1,48 +1,38 @@
 //! The replicas of a node with their threads, and the handle by which requests reach them.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::AtomicUsize;
-use std::sync::mpsc::channel;
-use std::sync::{Arc, Mutex};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use proto::kv::ReadMode;
 use raft::eraftpb;
 use server_core::bootstrap::Founders;
-use server_core::command::{COMMAND_VERSION, LogCommand};
+use server_core::command::LogCommand;
 use server_core::log_store::{LogStore, LogStoreError, OnDamage};
 use server_core::membership::Configuration;
-use server_core::replica::{Repairs, Replica, ReplicaConfig, ReplicaError, ReplicaStatus};
+use server_core::replica::{Repairs, ReplicaConfig, ReplicaError, ReplicaStatus};
 use server_core::shard::Segment;
 use server_core::snapshot::{ReceivedSnapshot, SnapshotSource, SnapshotStaging};
 use server_core::state_machine::{KeyRange, Query, StateMachineError, StateStores};
 use server_core::types::{GroupId, NodeId, Role};
-use server_core::watch::{Watch, WatchError, WatchLimits};
+use server_core::watch::{Watch, WatchError};
 use tokio::sync::oneshot;
 
 use super::administration::{Administer, Administered};
-use super::apply_thread::{ApplyThread, Machines, MachinesConfig, state_sizes};
-use super::changes::{Changes, complete_configuration, replica_config};
-use super::core_thread::{CoreThread, Outbox, PeerSender, RequestIds};
+use super::core_thread::PeerSender;
 use super::critical_thread;
 use super::directory::{Directory, Leadership};
-use super::group::{AddedState, ChangeReply, GroupChange, GroupError};
-use super::hosted::{Hosted, HostedGroups};
-use super::housekeeping::Housekeeping;
-use super::idle::IdleTimers;
+use super::group::{ChangeReply, GroupChange, GroupError};
 use super::inbox::{Inbox, PendingRead, Request};
-use super::log_budget::LogBudget;
-use super::log_thread::{Fsync, LogThread};
+use super::log_thread::Fsync;
+use super::memory::Memory;
 use super::messages::{Answered, Ask, KeptAlive, NodeError, ReadReply, WriteReply};
-use super::repairs::{RepairKeeper, add_fragments};
 use super::reply_to::{AnswerSink, ReplyTo};
-use super::scrub::{ScrubbedDirectory, Scrubber};
+use super::scrub::ScrubbedDirectory;
 use super::snapshot_io::IncomingSnapshot;
-use super::space_keeper::SpaceKeeper;
-use super::storage_watch::StorageWatch;
-use super::stores::Stores;
-use super::ticker::Ticker;
+use super::start::Parts;
+use super::steps::Driver;
 use crate::layers::Layers;
 use crate::metrics::Metrics;
 use crate::space::{SpaceCheckedStaging, SpaceConfig};
@@ -96,14 +86,6 @@ pub enum StartError {
     Thread(#[from] std::io::Error),
 }
 
-/// Limits of the changes that watches can read. The groups share the bytes equally.
-const WATCH_LIMITS: WatchLimits = WatchLimits {
-    ring_events_max: 65_536,
-    ring_bytes_max: 32 << 20,
-    batch_events_max: 1_024,
-    batch_bytes_max: 1 << 20,
-};
-
 /// The replicas of a node, and the threads that run them.
 pub struct Node {
     handle: NodeHandle,
@@ -113,17 +95,10 @@ pub struct Node {
 /// A handle by which requests and messages reach a node. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct NodeHandle {
-    inbox: Arc<Inbox>,
-    directory: Arc<Directory>,
-    space: Option<SpaceConfig>,
-    metrics: Arc<Metrics>,
-}
-
-/// The replicas and state machines that were recovered from the stores.
-struct Recovered<S: StateStores> {
-    groups: HostedGroups,
-    machines: Machines<S>,
-    directory: Directory,
+    pub(super) inbox: Arc<Inbox>,
+    pub(super) directory: Arc<Directory>,
+    pub(super) space: Option<SpaceConfig>,
+    pub(super) metrics: Arc<Metrics>,
 }
 
 impl Node {
@@ -144,108 +119,22 @@ impl Node {
         founders: Option<Arc<Founders>>,
         config: NodeConfig,
         log: Box<dyn LogStore>,
-        mut states: S,
+        states: S,
         peers: Box<dyn PeerSender>,
         on_damage: OnDamage,
     ) -> Result<Node, StartError> {
-        let mut log = config.layers.log_store(log);
-        let peers = config.layers.peer_sender(peers);
-        let groups = bootstrap(&config, &mut *log)?;
-        let machines_config = MachinesConfig {
-            watch: watch_limits(groups.len()),
-            metrics: Arc::clone(&config.metrics),
-            layers: Arc::clone(&config.layers),
-        };
-        let log_budget = LogBudget::new(log.kept_bytes_max());
-        let mut stores = Stores { log: &mut *log, states: &mut states, on_damage };
-        let recovered = recover(&config, &machines_config, log_budget, groups, &mut stores)?;
-        let Recovered { mut groups, machines, directory } = recovered;
-        // Only now, because a state that does not fit its log may belong to another cluster.
-        for machine in machines.values() {
-            machine.persist_owner()?;
-        }
-        let command_version = on_disk.as_ref().map_or(COMMAND_VERSION, |disk| disk.command_version);
-        groups.allow_command_version(command_version);
-        config.metrics.command_version.set(command_version.into());
-        let scrubber = on_disk
-            .is_some()
-            .then(|| Scrubber::new(Instant::now(), &config.replica, Arc::clone(&config.metrics)));
-        let (space, scrubbed) = on_disk.map(|disk| (disk.space, disk.scrubbed)).unzip();
-        let space_keeper = space.clone().map(|space| {
-            SpaceKeeper::new(
-                space,
-                &config.replica,
-                Arc::clone(&config.metrics),
-                state_sizes(&machines),
-            )
-        });
-        let directory = Arc::new(directory);
-        let inbox = Arc::new(Inbox::default());
-        let reads_waiting = Arc::new(AtomicUsize::new(0));
-        let (log_sender, log_tasks) = channel();
-        let (apply_sender, apply_tasks) = channel();
-        let (chore_sender, chores) = channel();
-        let states = Arc::new(Mutex::new(states));
-        let mut storage = StorageWatch::new(config.replica.election_ticks);
-        let log_thread = LogThread {
-            activity: storage.add("log"),
-            store: log,
-            tasks: log_tasks,
-            inbox: Arc::clone(&inbox),
-            fsync: config.fsync,
-            metrics: Arc::clone(&config.metrics),
-        };
-        let housekeeping = Housekeeping {
-            chores,
-            directory: scrubbed,
-            states: Arc::clone(&states),
-            inbox: Arc::clone(&inbox),
-            metrics: Arc::clone(&config.metrics),
-        };
-        let apply_thread = ApplyThread {
-            activity: storage.add("state"),
-            outcome_bytes: 0,
-            machines,
-            states,
-            chores: chore_sender,
-            config: machines_config,
-            tasks: apply_tasks,
-            metrics: Arc::clone(&config.metrics),
-            inbox: Arc::clone(&inbox),
-            reads_waiting: Arc::clone(&reads_waiting),
-        };
-        let core_thread = CoreThread {
-            groups,
-            changes: Changes {
-                replica: config.replica,
-                layers: config.layers,
-                directory: Arc::clone(&directory),
-                addresses: config.addresses,
-                under_way: BTreeMap::new(),
-            },
-            inbox: Arc::clone(&inbox),
-            outbox: Outbox::new(log_sender, apply_sender, reads_waiting),
-            peers,
-            unreachable: BTreeSet::new(),
-            unsent: BTreeMap::new(),
-            directory: Arc::clone(&directory),
-            ticker: Ticker::new(config.tick, Instant::now()),
-            storage,
-            idle_timers: IdleTimers::default(),
-            log_budget,
-            fsync: config.fsync,
-            repairs: RepairKeeper::default(),
-            space: space_keeper,
-            scrubber,
-            request_ids: RequestIds::default(),
-            metrics: Arc::clone(&config.metrics),
-        };
-        let handle = NodeHandle { inbox, directory, space, metrics: config.metrics };
+        let parts = Parts { log, states, peers, on_damage, memory: Memory::STANDARD };
+        let Driver { core, log, apply, housekeeping, handle } =
+            Driver::recover(on_disk, config, parts, Instant::now())?;
+        let [of_log, of_housekeeping, of_apply] = [(); 3].map(|()| Arc::clone(&handle.inbox));
         let mut node = Node { handle, threads: Vec::new() };
-        node.threads.push(critical_thread::spawn("log", || log_thread.run())?);
-        node.threads.push(critical_thread::spawn("housekeeping", || housekeeping.run())?);
-        node.threads.push(critical_thread::spawn("apply", || apply_thread.run())?);
-        node.threads.push(critical_thread::spawn("core", || core_thread.run(founders))?);
+        let threads = &mut node.threads;
+        threads.push(critical_thread::spawn("log", move || log.run(&of_log))?);
+        threads.push(critical_thread::spawn("housekeeping", move || {
+            housekeeping.run(&of_housekeeping)
+        })?);
+        threads.push(critical_thread::spawn("apply", move || apply.run(&of_apply))?);
+        threads.push(critical_thread::spawn("core", || core.run(founders))?);
         Ok(node)
     }
 
@@ -253,54 +142,6 @@ impl Node {
     pub fn handle(&self) -> NodeHandle {
         self.handle.clone()
     }
-}
-
-/// Creates the configured groups that the log does not have. Returns all groups in the log.
-fn bootstrap(config: &NodeConfig, log: &mut dyn LogStore) -> Result<Vec<GroupId>, StartError> {
-    let known: BTreeSet<GroupId> = log.groups()?.into_iter().collect();
-    for (group, first) in config.bootstrap.iter().filter(|(group, _)| !known.contains(group)) {
-        log.bootstrap(*group, &first.to_conf_state())?;
-    }
-    Ok(log.groups()?)
-}
-
-pub(super) fn watch_limits(groups: usize) -> WatchLimits {
-    WatchLimits { ring_bytes_max: WATCH_LIMITS.ring_bytes_max / groups.max(1), ..WATCH_LIMITS }
-}
-
-fn recover<S: StateStores>(
-    config: &NodeConfig,
-    machines_config: &MachinesConfig,
-    log_budget: LogBudget,
-    known: Vec<GroupId>,
-    stores: &mut Stores<'_, S>,
-) -> Result<Recovered<S>, StartError> {
-    let mut groups = HostedGroups::default();
-    let mut machines = Machines::<S>::new();
-    let directory = Directory::default();
-    let log_bytes = log_budget.share_at_start(known.len());
-    for group in known {
-        let (machine, recovered) = stores.open(group, machines_config, log_bytes)?;
-        let AddedState { mut state, watches, snapshots, staging } = machine.added_state()?;
-        complete_configuration(&mut state, &recovered.log, &config.addresses);
-        let applied = state.position.index;
-        let (node, entries) = (config.replica.id, recovered.log.entries.len());
-        tracing::info!(node = node.0, group = group.0, entries, applied = applied.0, "recovered");
-        let replica_config = replica_config(&config.replica, group);
-        let mut replica = Replica::with_partly_loaded_log(replica_config, recovered, &state)?;
-        if stores.states.is_lost(group) {
-            replica.note_lost_state();
-        }
-        let layer = config.layers.replica(group);
-        let mut hosted = Hosted::new(group, replica, layer, config.replica.election_ticks);
-        hosted.snapshots = snapshots;
-        directory.insert(group, hosted.subscribe_status(), watches, staging);
-        directory.set_repairs(group, hosted.replica().repair_status());
-        groups.insert(group, hosted);
-        machines.insert(group, machine);
-    }
-    add_fragments(stores.log, &mut groups);
-    Ok(Recovered { groups, machines, directory })
 }
 
 fn request(ask: Ask, sink: Arc<dyn AnswerSink>, tag: u64) -> Request {
@@ -466,7 +307,7 @@ impl NodeHandle {
 
     /// Takes a snapshot from a peer, with the message that announced it. Returns false if too many
     /// wait.
-    pub(crate) fn deliver_snapshot(
+    pub fn deliver_snapshot(
         &self,
         group: GroupId,
         message: eraftpb::Message,
@@ -494,7 +335,7 @@ impl NodeHandle {
 
     /// Removes the replica of a group from this node, and deletes its log and state. The outcome of
     /// its pending requests is unknown.
-    pub(crate) async fn remove_group(&self, group: GroupId) -> Result<(), GroupError> {
+    pub async fn remove_group(&self, group: GroupId) -> Result<(), GroupError> {
         self.change(|reply| GroupChange::Remove { group, reply }).await
     }
 

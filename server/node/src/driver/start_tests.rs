@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use raft::eraftpb::{Entry, HardState};
 use server_core::command::{Command, LogCommand, Put};
-use server_core::consensus::EngineKind;
 use server_core::log_store::{LogBatch, LogStore, Repair, SimulatedLog, fails_checksum};
 use server_core::replica::{Effects, Replica, ReplicaConfig};
 use server_core::state_machine::MemoryStateStores;
@@ -73,13 +72,13 @@ fn stored_log(members: u64, entries: u64, bytes: usize) -> SimulatedLog {
 
 async fn run_until(
     log: &SimulatedLog,
-    engine: EngineKind,
+    is_single: bool,
     groups: u32,
     condition: impl Fn(&Observed) -> bool,
 ) -> (Node, Observer) {
     let observer = Observer::default();
     let config = NodeConfig {
-        replica: ReplicaConfig { engine, ..replica_config() },
+        replica: ReplicaConfig { is_single, ..replica_config() },
         bootstrap: (0..groups).map(|id| (GroupId(id), nodes(1))).collect(),
         addresses: BTreeMap::new(),
         tick: Duration::from_millis(5),
@@ -96,12 +95,12 @@ async fn run_until(
 
 #[tokio::test]
 async fn a_long_log_is_applied_within_the_share_of_its_group() {
-    for engine in [EngineKind::Raft, EngineKind::Solo] {
+    for is_single in [false, true] {
         // 6 MiB of log. Each of 64 groups may load 1 MiB, and reads pages of that size.
         let log = stored_log(1, 24, 256 << 10);
-        let (_node, observer) = run_until(&log, engine, 64, |seen| seen.commands == 24).await;
+        let (_node, observer) = run_until(&log, is_single, 64, |seen| seen.commands == 24).await;
         let peak_bytes = observer.0.lock().unwrap().peak_bytes;
-        assert!(peak_bytes <= 3 << 20, "{engine:?}: {peak_bytes}");
+        assert!(peak_bytes <= 3 << 20, "single: {is_single}: {peak_bytes}");
     }
 }
 
@@ -116,21 +115,21 @@ async fn a_replica_without_a_leader_takes_back_more_fragments_than_fit_into_a_pa
     log.open().unwrap().write(&[batch(20, 10)], true).unwrap();
     log.flip_bit(&replaced);
     assert_eq!(log.open().unwrap().load(GROUP).unwrap().entries, []);
-    run_until(&log, EngineKind::Raft, 1, |seen| seen.last == LogIndex(20)).await;
+    run_until(&log, false, 1, |seen| seen.last == LogIndex(20)).await;
 }
 
 #[tokio::test]
 async fn the_only_member_ends_its_doubt_and_gives_new_entries_a_checksum() {
-    for engine in [EngineKind::Raft, EngineKind::Solo] {
+    for is_single in [false, true] {
         let log = stored_log(1, 1, 10);
         log.tear_write(log.open().unwrap(), batch(2, 10));
         let stored = || log.open().unwrap().load(GROUP).unwrap();
         assert!(Repair::of(&stored().hard_state).is_some());
-        let (node, _) = run_until(&log, engine, 1, |seen| seen.leads).await;
+        let (node, _) = run_until(&log, is_single, 1, |seen| seen.leads).await;
         node.handle().write(GROUP, put(10)).await.unwrap();
         drop(node);
-        assert_eq!(Repair::of(&stored().hard_state), None, "{engine:?}");
+        assert_eq!(Repair::of(&stored().hard_state), None, "single: {is_single}");
         let entry = stored().entries.pop().unwrap();
-        assert!(fails_checksum(&Entry { data: "other".into(), ..entry }), "{engine:?}");
+        assert!(fails_checksum(&Entry { data: "other".into(), ..entry }), "single: {is_single}");
     }
 }

@@ -18,10 +18,14 @@ pub(super) struct Activity(Arc<AtomicU64>);
 
 impl Activity {
     pub(super) fn track<T>(&self, operation: impl FnOnce() -> T) -> T {
-        self.0.fetch_add(1, Ordering::Relaxed);
+        self.begin_or_end();
         let result = operation();
-        self.0.fetch_add(1, Ordering::Relaxed);
+        self.begin_or_end();
         result
+    }
+
+    pub(super) fn begin_or_end(&self) {
+        self.0.fetch_add(1, Ordering::Relaxed);
     }
 }
 

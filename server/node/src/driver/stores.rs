@@ -13,23 +13,10 @@
 use server_core::log_store::{LogStore, OnDamage, PartlyLoadedLog, RecoveredLog, Repair};
 use server_core::replica::ReplicaError;
 use server_core::state_machine::{StateMachineError, StateStores};
-use server_core::types::{GroupId, LogIndex, NodeId};
+use server_core::types::{GroupId, LogIndex};
 
 use super::apply_thread::{Machine, MachinesConfig};
 use super::node::StartError;
-
-/// Prepares the state of a group as the node's start does before it opens the state.
-pub fn prepare_state<S: StateStores>(
-    node: NodeId,
-    log: &mut dyn LogStore,
-    states: &mut S,
-    group: GroupId,
-) -> Result<(), StartError> {
-    let on_damage = OnDamage::RefuseIfAlone { node, has_peers: true };
-    let mut stores = Stores { log, states, on_damage };
-    let end = stores.end_of_log(group)?;
-    stores.prepare(group, &end)
-}
 
 /// The stores of a node that starts.
 pub(super) struct Stores<'a, S> {

@@ -8,7 +8,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use raft::eraftpb;
 use server_core::command::{Command, LogCommand, Put};
-use server_core::consensus::EngineKind;
 use server_core::log_store::{LogBatch, LogStore, LogStoreError, MemoryLogStore, RecoveredLog};
 use server_core::membership::Configuration;
 use server_core::replica::{
@@ -111,7 +110,7 @@ impl PeerSender for NoPeers {
 pub(super) fn replica_config() -> ReplicaConfig {
     ReplicaConfig {
         id: NodeId(1),
-        engine: EngineKind::Raft,
+        is_single: false,
         tick: Duration::from_millis(1),
         election_ticks: 10,
         heartbeat_ticks: 2,

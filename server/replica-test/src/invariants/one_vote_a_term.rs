@@ -34,3 +34,13 @@ impl OneVoteATerm {
         self.votes.retain(|(node, _), _| *node != voter);
     }
 }
+
+#[cfg(test)]
+#[test]
+fn only_a_replaced_member_may_vote_again_in_a_term() {
+    let mut votes = OneVoteATerm::default();
+    let vote_for = |votes: &mut OneVoteATerm, node| votes.on_vote(NodeId(1), Term(4), NodeId(node));
+    assert!(vote_for(&mut votes, 1).is_ok() && vote_for(&mut votes, 3).is_err());
+    votes.forget(NodeId(1));
+    assert!(vote_for(&mut votes, 3).is_ok());
+}

@@ -9,7 +9,6 @@ use bytes::Bytes;
 use planted_bugs::Bug;
 use raft::eraftpb::ConfState;
 use server::command::{Command, LogCommand, OutcomeKind, Put};
-use server::consensus::EngineKind;
 use server::layers::{ReplicaLayer, StateMachineLayer};
 use server::log_store::{LogPosition, RecoveredLog};
 use server::membership::Configuration;
@@ -80,7 +79,7 @@ impl LiveNode {
         };
         let replica_config = ReplicaConfig {
             id: NodeId(id),
-            engine: EngineKind::Raft,
+            is_single: false,
             tick: TICK,
             election_ticks: ELECTION_TICKS,
             heartbeat_ticks: 1,

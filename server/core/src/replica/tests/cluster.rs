@@ -7,7 +7,6 @@ use bytes::Bytes;
 use raft::eraftpb::Message;
 
 use crate::command::{Command, LogCommand, Put};
-use crate::consensus::EngineKind;
 use crate::log_store::{LogPosition, RecoveredLog};
 use crate::membership::Configuration;
 use crate::replica::{
@@ -47,8 +46,8 @@ type Parcel = (Message, Option<MemoryStateStore>);
 /// A group.
 #[derive(Debug)]
 pub(super) struct Cluster {
-    /// The engine of nodes that are started from now on.
-    pub(super) engine: EngineKind,
+    /// Whether the nodes that are started from now on run in mode single.
+    pub(super) is_single: bool,
     pub(super) tick_length: Duration,
     pub(super) compaction: CompactionConfig,
     first: Configuration,
@@ -84,7 +83,7 @@ impl Cluster {
     pub(super) fn with_compaction(voters: u64, compaction: CompactionConfig) -> Cluster {
         let first = Configuration { voters: (1..=voters).collect(), ..Configuration::default() };
         let mut cluster = Cluster {
-            engine: EngineKind::Raft,
+            is_single: false,
             tick_length: Duration::from_millis(1),
             compaction,
             first,
@@ -129,7 +128,7 @@ impl Cluster {
         disk.boots += 1;
         let config = ReplicaConfig {
             id: NodeId(id),
-            engine: self.engine,
+            is_single: self.is_single,
             tick: self.tick_length,
             election_ticks: ELECTION_TICKS,
             heartbeat_ticks: 2,

@@ -12,7 +12,7 @@
 //! scans read all groups (`merged_scan`).
 //!
 //! A request is a gRPC call (`kv`, `router`) or one of many on a stream (`pipeline`). Both use the
-//! operations in `operation`. All requests that a node forwards to another one share a pipeline.
+//! operations in `operation`, and the decisions in `routing`. All requests that a node forwards to another one share a pipeline.
 //!
 //! Invariants:
 //! - every error says whether the request may have had an effect ([`Refusal`]);
@@ -33,12 +33,12 @@ mod kv;
 mod large_requests;
 mod merged_scan;
 mod operation;
-mod operations;
 mod pipeline;
 mod refusal;
 mod reply_body;
 mod revocable;
 mod router;
+mod routing;
 mod session;
 mod unread;
 mod watch;
@@ -47,6 +47,7 @@ pub use admin::AdminService;
 pub(crate) use backup::BackupService;
 pub use kv::KvService;
 pub(crate) use large_requests::LargeRequests;
-pub use operations::Operations;
+pub use refusal::Refusal;
 pub use router::{Api, ApiConfig};
+pub use routing::{Attempt, PAUSE, RetryBudget, Router};
 pub(crate) use unread::Unread;

@@ -24,7 +24,7 @@ pub(super) enum Access {
 
 /// The error of a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Refusal {
+pub struct Refusal {
     pub(super) kind: ErrorKind,
     /// May the request have had an effect, or have one later?
     pub(super) indefinite: bool,
@@ -263,7 +263,7 @@ impl Refusal {
     }
 
     /// The error as a reply on a pipeline. `address` is the leader's.
-    pub(super) fn into_error(self, address: Option<&String>) -> PipelineError {
+    pub fn into_error(self, address: Option<&String>) -> PipelineError {
         let mut detail = ErrorDetail {
             kind: self.kind.into(),
             indefinite: self.indefinite,

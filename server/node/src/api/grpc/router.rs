@@ -1,4 +1,4 @@
-//! Routes a request to the leader of its group, and retries until its deadline.
+//! The state that all services share, and the calls: they wait for what `routing` decides.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,9 +10,8 @@ use proto::kv::pipelined_request::Request as AnyRequest;
 use proto::kv::pipelined_response::Response as AnyResponse;
 use proto::status::{CLUSTER_HEADER, DIFFERENT_CLUSTERS};
 use server_core::cluster_id::ClusterId;
-use server_core::replica::Rejection;
 use server_core::shard::Shards;
-use server_core::types::{GroupId, NodeId, Role, Term};
+use server_core::types::{GroupId, NodeId};
 use tokio::sync::{Semaphore, watch};
 use tonic::codegen::http;
 use tonic::{Request, Response, Status};
@@ -21,26 +20,21 @@ use super::admission::Admission;
 use super::answers::{self, size_of_response};
 use super::deadline::deadline;
 use super::forward::Forwarding;
-use super::frozen_keys::FrozenKeys;
 use super::large_requests::{LargeRequests, Ticket};
 use super::merged_scan;
-use super::operation::{self, ReplyContext, ServedBy};
+use super::operation;
 use super::refusal::{Access, Refusal};
+use super::routing::{Attempt, PAUSE, RetryBudget, Router};
 use super::session::open_everywhere;
 use super::unread::{Account, Charge, SMALL_BYTES, Unread};
 use crate::config::{Limits, Mode};
-use crate::driver::{Answered, Leadership, NodeError, NodeHandle};
+use crate::driver::NodeHandle;
 use crate::layers::{Layers, NoLayers};
 use crate::leader_finder::LeaderFinder;
 use crate::metrics::{GroupMetrics, Metrics};
 use crate::resharding::{Resharding, ShardMapCache};
 use crate::security::ConnectionHandle;
 use crate::transport::{Directory, PeerConnections};
-
-/// The pause between two attempts, in which a new leader may be elected.
-pub(super) const PAUSE: Duration = Duration::from_millis(10);
-/// Share of the deadline spent on retries. The rest lets the client try another node.
-const LEADER_SEARCH_SHARE: f32 = 0.8;
 
 /// The configuration of the API.
 #[derive(Debug, Clone)]
@@ -74,7 +68,7 @@ pub struct Api {
     pub(super) node: NodeHandle,
     pub(super) resharding: Resharding,
     pub(super) leaders: LeaderFinder,
-    frozen_keys: FrozenKeys,
+    pub(super) router: Router,
     /// The metrics of each group in the first shard map.
     group_metrics: Arc<BTreeMap<GroupId, Arc<GroupMetrics>>>,
     pub(super) admission: Admission,
@@ -92,45 +86,6 @@ pub struct Api {
     stop_wanted: Arc<watch::Sender<bool>>,
 }
 
-/// The node that performs a request.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Route {
-    /// This node.
-    Here,
-    /// The node that leads the group, or one that can name the leader.
-    Leader(NodeId),
-    /// The leaders of all groups.
-    Everywhere,
-    /// No node until the keys have moved to another group.
-    Frozen,
-    /// No known node: the client must wait or try another one.
-    Nowhere {
-        /// The known leader.
-        leader: Option<NodeId>,
-    },
-}
-
-/// The deadline of a request, and the time until which it may be retried.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct RetryBudget {
-    pub(super) deadline: Instant,
-    last_attempt: Instant,
-}
-
-impl RetryBudget {
-    pub(super) fn until(now: Instant, deadline: Instant) -> RetryBudget {
-        let search = deadline.saturating_duration_since(now).mul_f32(LEADER_SEARCH_SHARE);
-        RetryBudget { deadline, last_attempt: now + search }
-    }
-
-    /// May a request be retried after this error?
-    pub(super) fn allows_retry(self, now: Instant, served_by: ServedBy, refusal: &Refusal) -> bool {
-        !served_by.forbids_forwarding()
-            && refusal.is_worth_another_attempt()
-            && now + PAUSE < self.last_attempt
-    }
-}
-
 impl Api {
     /// The API of this node.
     pub fn new(
@@ -139,9 +94,14 @@ impl Api {
         connections: PeerConnections,
         resharding: Resharding,
     ) -> Api {
+        let config = Arc::new(config);
         Api {
             group_metrics: Arc::new(metrics_of_groups(&config.metrics, &config.shards.get())),
-            frozen_keys: FrozenKeys::new(config.shards.clone()),
+            router: Router::with_leaders(
+                Arc::clone(&config),
+                node.clone(),
+                resharding.leaders().clone(),
+            ),
             leaders: resharding.leaders().clone(),
             resharding,
             admission: Admission::new(config.limits.concurrent_requests_max),
@@ -149,7 +109,7 @@ impl Api {
             unread: Unread::default(),
             merging: Arc::new(Semaphore::new(merged_scan::MERGING_BYTES_MAX)),
             watches: Arc::new(Semaphore::new(config.limits.watches_max)),
-            config: Arc::new(config),
+            config,
             node,
             forwarding: Forwarding::new(connections.clone()),
             connections,
@@ -263,109 +223,11 @@ impl Api {
         self.config.shards.get()
     }
 
-    /// Checks a request, and returns its group. Refuses requests for keys of several groups.
-    pub(super) fn validate_request(
-        &self,
-        request: &AnyRequest,
-        shards: &Shards,
-    ) -> Result<GroupId, Refusal> {
-        operation::check(request, &self.config.limits)?;
-        operation::group_of(request, shards)
-    }
-
-    /// The node that performs a request now. `replica` is that of the request's group on this node.
-    pub(super) fn route(
-        &self,
-        request: &AnyRequest,
-        group: GroupId,
-        replica: Option<Leadership>,
-    ) -> Route {
-        if operation::is_for_all_groups(request) && !self.shards().is_one() {
-            return Route::Everywhere;
-        }
-        if self.frozen_keys.contains(request, group) {
-            self.config.shards.mark_stale();
-            return Route::Frozen;
-        }
-        let served_by = operation::served_by(request);
-        // The state of a removed replica never changes again, so it answers no local reads.
-        let is_local = matches!(served_by, ServedBy::Member | ServedBy::Here);
-        let is_removed = is_local && self.node.status(group).is_some_and(|status| status.removed);
-        let Some(replica) = replica.filter(|_| !is_removed) else {
-            let member = self.leaders.node_to_ask(group);
-            return match member.filter(|_| !served_by.forbids_forwarding()) {
-                Some(member) => Route::Leader(member),
-                None => Route::Nowhere { leader: member },
-            };
-        };
-        match served_by {
-            ServedBy::Member | ServedBy::Here => match self.node.leader_while_stuck(group) {
-                None => Route::Here,
-                leader if served_by.forbids_forwarding() => Route::Nowhere { leader },
-                Some(leader) => Route::Leader(leader),
-            },
-            ServedBy::Leader | ServedBy::LeaderHere if replica.role == Role::Leader => Route::Here,
-            ServedBy::Leader => match replica.leader.filter(|it| *it != self.config.node) {
-                Some(leader) => Route::Leader(leader),
-                None => Route::Nowhere { leader: None },
-            },
-            ServedBy::LeaderHere => {
-                let leader = replica.leader.filter(|it| *it != self.config.node);
-                Route::Nowhere { leader }
-            }
-        }
-    }
-
     /// The metrics of a group.
     pub(super) fn metrics_of(&self, group: GroupId) -> Arc<GroupMetrics> {
         match self.group_metrics.get(&group) {
             Some(metrics) => Arc::clone(metrics),
             None => self.config.metrics.group(group.0),
-        }
-    }
-
-    /// Updates the known leader and the shard map after an error of another node.
-    pub(super) fn learn_from_refusal(
-        &self,
-        request: &AnyRequest,
-        group: GroupId,
-        asked: NodeId,
-        refusal: &Refusal,
-    ) {
-        self.notice_moved_keys(request, group, refusal);
-        if matches!(refusal.kind, ErrorKind::NotLeader | ErrorKind::Uncertain) {
-            self.leaders.not_leader(group, asked, refusal.leader);
-        }
-    }
-
-    /// Translates the node's answer for the client.
-    pub(super) fn translate_answer(
-        &self,
-        request: &AnyRequest,
-        group: GroupId,
-        answer: Result<Answered, NodeError>,
-    ) -> Result<AnyResponse, Refusal> {
-        let answered = answer.map_err(|error| Self::refusal_of(request, error))?;
-        let term = self.node.leadership(group).map_or(Term(0), |replica| replica.term);
-        let reply_context = ReplyContext { config: &self.config, group, term };
-        operation::to_response(request, answered, reply_context)
-            .inspect_err(|refusal| self.notice_moved_keys(request, group, refusal))
-    }
-
-    fn refusal_of(request: &AnyRequest, error: NodeError) -> Refusal {
-        match (error, operation::served_by(request)) {
-            (
-                NodeError::Rejected(Rejection::NotLeader { leader }),
-                ServedBy::Member | ServedBy::Here,
-            ) => Refusal::without_state(leader),
-            _ => Refusal::from_node(operation::access_kind(request), error),
-        }
-    }
-
-    fn notice_moved_keys(&self, request: &AnyRequest, group: GroupId, refusal: &Refusal) {
-        if refusal.kind == ErrorKind::WrongGroup {
-            self.config.shards.mark_stale();
-            self.frozen_keys.record_refusal(request, group);
         }
     }
 
@@ -386,7 +248,7 @@ impl Api {
         mut ticket: Option<Ticket>,
         account: &Account,
     ) -> Result<(AnyResponse, Charge), Refusal> {
-        operation::check(&request, &self.config.limits)?;
+        self.router.check(&request)?;
         let budget = RetryBudget::until(Instant::now(), deadline);
         // A client that is behind with reading waits before its request has an effect.
         let mut needed = account.is_full().then_some(SMALL_BYTES + 1);
@@ -396,23 +258,18 @@ impl Api {
                 ticket.iter_mut().for_each(Ticket::step_aside);
                 reserved = Some(account.reserve(bytes, budget.last_attempt).await?);
             }
-            // Looked up for each attempt, because keys may move to another group.
-            let group = operation::group_of(&request, &self.shards())?;
+            let group = self.router.group_of(&request)?;
             let attempt = self.attempt(&request, group, deadline, account, reserved);
             let refusal = match tokio::time::timeout_at(deadline.into(), attempt).await {
                 Ok(Ok(response)) => return Ok(response),
                 Ok(Err(refusal)) => refusal,
-                Err(_) => Refusal::timeout(operation::access_kind(&request)),
+                Err(_) => Router::timeout(&request),
             };
             needed = refusal.needed_room();
             if needed.is_some() {
                 continue;
             }
-            // A part of a request for all groups must be routed again by the sender, with the new
-            // map.
-            let is_stale = operation::is_part(&request) && refusal.kind == ErrorKind::WrongGroup;
-            let served_by = operation::served_by(&request);
-            if is_stale || !budget.allows_retry(Instant::now(), served_by, &refusal) {
+            if !budget.allows_retry(Instant::now(), &request, &refusal) {
                 return Err(refusal);
             }
             if let Some(ticket) = &mut ticket {
@@ -430,24 +287,24 @@ impl Api {
         account: &Account,
         reserved: Option<Charge>,
     ) -> Result<(AnyResponse, Charge), Refusal> {
-        let response = match self.route(request, group, self.leaders.local_leadership(group)) {
-            Route::Here => {
-                let ask = operation::to_node_request(request, &self.config)?;
+        let router = &self.router;
+        let response = match router.attempt(request, group, router.replica(group))? {
+            Attempt::Here(ask) => {
                 let counted = answers::ask(&self.node, (group, ask), account, reserved).await;
-                let counted = counted.map_err(|error| Self::refusal_of(request, error))?;
+                let counted = counted.map_err(|error| Router::refusal_of(request, error))?;
                 let (answered, charge) =
                     counted.map_err(|bytes| operation::dropped_reply_error(request, bytes))?;
-                return Ok((self.translate_answer(request, group, Ok(answered))?, charge));
+                return Ok((router.translate_answer(request, group, Ok(answered))?, charge));
             }
-            Route::Leader(leader) => {
-                let result = self.forward(request, leader, deadline).await;
-                result.inspect_err(|refusal| {
-                    self.learn_from_refusal(request, group, leader, refusal)
-                })?
+            Attempt::Forward(leader, forwarded) => {
+                let pipeline = self.forwarding.pipeline_to(leader);
+                let pipeline =
+                    pipeline.ok_or_else(|| router.unreachable(request, group, leader))?;
+                let left = deadline.saturating_duration_since(Instant::now());
+                let result = pipeline.call(forwarded, left).await;
+                router.translate_forwarded(request, group, leader, result)?
             }
-            Route::Everywhere => self.perform_everywhere(request, deadline).await?,
-            Route::Frozen => return Err(Refusal::wrong_group()),
-            Route::Nowhere { leader } => return Err(Refusal::not_leader(leader)),
+            Attempt::Everywhere => self.perform_everywhere(request, deadline).await?,
         };
         let size = size_of_response(&response);
         let charge = account.admit(size, reserved);
@@ -465,23 +322,6 @@ impl Api {
                 merged_scan::scan(self, scan, deadline).await.map(AnyResponse::from)
             }
             _ => open_everywhere(self.clone(), request.clone(), deadline).await,
-        }
-    }
-
-    async fn forward(
-        &self,
-        request: &AnyRequest,
-        leader: NodeId,
-        deadline: Instant,
-    ) -> Result<AnyResponse, Refusal> {
-        let Some(pipeline) = self.forwarding.pipeline_to(leader) else {
-            return Err(Refusal::leader_unreachable(leader));
-        };
-        let left = deadline.saturating_duration_since(Instant::now());
-        match pipeline.call(operation::for_forwarding(request.clone()), left).await {
-            Ok(AnyResponse::Error(error)) => Err(Refusal::from_leader(error)),
-            Ok(response) => Ok(response),
-            Err(cut) => Err(Refusal::from_cut(operation::access_kind(request), leader, &cut)),
         }
     }
 }

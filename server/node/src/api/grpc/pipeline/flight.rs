@@ -7,7 +7,7 @@ use proto::kv::pipelined_request::Request;
 use server_core::types::{GroupId, NodeId};
 
 use super::super::large_requests::Ticket;
-use super::super::router::RetryBudget;
+use super::super::routing::RetryBudget;
 
 /// A request in flight on a pipeline.
 #[derive(Debug)]

@@ -12,7 +12,8 @@ use tokio::time::{Interval, MissedTickBehavior};
 use tokio_stream::Stream;
 use tonic::{Status, Streaming};
 
-use super::super::router::{Api, PAUSE};
+use super::super::router::Api;
+use super::super::routing::PAUSE;
 use super::super::unread::Account;
 use super::work::Work;
 use crate::security::Caller;

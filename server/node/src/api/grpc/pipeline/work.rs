@@ -12,14 +12,14 @@ use proto::kv::pipelined_response::Response;
 use proto::kv::{
     ErrorKind, PipelineRequest, PipelineResponse, PipelinedRequest, PipelinedResponse,
 };
-use server_core::shard::Shards;
 use server_core::types::GroupId;
 
 use super::super::admission::Admitted;
 use super::super::large_requests::{Overload, Ticket};
 use super::super::operation;
 use super::super::refusal::{Access, Refusal};
-use super::super::router::{Api, RetryBudget, Route};
+use super::super::router::Api;
+use super::super::routing::{Attempt, RetryBudget, Router};
 use super::super::unread::{Account, Charge};
 use super::flight::{Flight, FlightState, Flights};
 use super::replies::{Arrival, Arrived, Replies};
@@ -115,7 +115,7 @@ impl Work {
             let request = &flight.request;
             let result = match (arrived, flight.state) {
                 (Arrived::Here(answer), _) => {
-                    self.api.translate_answer(request, flight.group, answer)
+                    self.api.router.translate_answer(request, flight.group, answer)
                 }
                 (Arrived::Everywhere(result), _) => result,
                 (Arrived::NoRoom { bytes }, _) => {
@@ -127,25 +127,18 @@ impl Work {
                         }
                     }
                 }
-                (Arrived::Leader(Ok(Response::Error(error))), _) => {
-                    Err(Refusal::from_leader(error))
-                }
-                (Arrived::Leader(Ok(response)), _) => Ok(response),
-                (Arrived::Leader(Err(cut)), FlightState::Leader(leader)) => {
-                    Err(Refusal::from_cut(operation::access_kind(request), leader, &cut))
+                (Arrived::Leader(result), FlightState::Leader(leader)) => {
+                    self.api.router.translate_forwarded(request, flight.group, leader, result)
                 }
                 // The answer belongs to an earlier attempt, whose outcome was settled then.
                 (
-                    Arrived::Leader(Err(_)),
+                    Arrived::Leader(_),
                     FlightState::Parked
                     | FlightState::Unread { .. }
                     | FlightState::Here
                     | FlightState::Everywhere,
                 ) => continue,
             };
-            if let (Err(refusal), FlightState::Leader(leader)) = (&result, flight.state) {
-                self.api.learn_from_refusal(&flight.request, flight.group, leader, refusal);
-            }
             self.settle(tag, result, charge, now);
         }
     }
@@ -159,15 +152,14 @@ impl Work {
         now: Instant,
     ) {
         let Some(flight) = self.flights.get_mut(tag) else { return };
-        if let Err(refusal) = &result {
-            let served_by = operation::served_by(&flight.request);
-            if flight.budget.allows_retry(now, served_by, refusal) {
-                flight.state = FlightState::Parked;
-                if let Some(ticket) = &mut flight.ticket {
-                    ticket.step_aside();
-                }
-                return;
+        if let Err(refusal) = &result
+            && flight.budget.allows_retry(now, &flight.request, refusal)
+        {
+            flight.state = FlightState::Parked;
+            if let Some(ticket) = &mut flight.ticket {
+                ticket.step_aside();
             }
+            return;
         }
         self.finish(tag, result, charge, now);
     }
@@ -230,7 +222,6 @@ impl Work {
             return;
         }
         let now = Instant::now();
-        let shards = self.api.shards();
         let in_flight_max = self.api.config.limits.pipeline_requests_max;
         let mut tags = Vec::with_capacity(self.waiting.len().min(in_flight_max));
         while self.flights.len() + self.outgoing.len() < in_flight_max
@@ -244,7 +235,7 @@ impl Work {
                 self.overloads.push((id, overload));
                 continue;
             }
-            match self.check(request.request, &shards) {
+            match self.check(request.request) {
                 Ok((request, group)) => {
                     let budget = RetryBudget::until(began, deadline);
                     let state = FlightState::Parked;
@@ -265,11 +256,7 @@ impl Work {
     }
 
     /// Finds the group of a request, and counts the request against the node's limit.
-    fn check(
-        &mut self,
-        request: Option<Request>,
-        shards: &Shards,
-    ) -> Result<(Request, GroupId), Refusal> {
+    fn check(&mut self, request: Option<Request>) -> Result<(Request, GroupId), Refusal> {
         let mut request = request.ok_or_else(|| {
             Refusal::definite(ErrorKind::InvalidRequest, "the request is of no known kind")
         })?;
@@ -278,7 +265,8 @@ impl Work {
             return Err(Refusal::definite(denial.kind, denial.message));
         }
         self.api.layers.request(&mut request);
-        let group = self.api.validate_request(&request, shards)?;
+        self.api.router.check(&request)?;
+        let group = self.api.router.group_of(&request)?;
         self.admitted.enter()?;
         Ok((request, group))
     }
@@ -294,23 +282,17 @@ impl Work {
             let group = flight.group;
             let replica = match looked_up {
                 Some((known, replica)) if known == group => replica,
-                Some(_) | None => self.api.leaders.local_leadership(group),
+                Some(_) | None => self.api.router.replica(group),
             };
             looked_up = Some((group, replica));
-            match self.api.route(&flight.request, group, replica) {
-                Route::Here => {
-                    match operation::to_node_request(&flight.request, &self.api.config) {
-                        Ok(ask) => {
-                            flight.state = FlightState::Here;
-                            batch.push((tag, group, ask));
-                        }
-                        Err(refusal) => refused.push((tag, refusal)),
-                    }
+            match self.api.router.attempt(&flight.request, group, replica) {
+                Ok(Attempt::Here(ask)) => {
+                    flight.state = FlightState::Here;
+                    batch.push((tag, group, ask));
                 }
-                Route::Leader(leader) => {
+                Ok(Attempt::Forward(leader, request)) => {
                     let Some(pipeline) = self.api.forwarding.pipeline_to(leader) else {
-                        let refusal = Refusal::leader_unreachable(leader);
-                        self.api.learn_from_refusal(&flight.request, group, leader, &refusal);
+                        let refusal = self.api.router.unreachable(&flight.request, group, leader);
                         refused.push((tag, refusal));
                         continue;
                     };
@@ -318,17 +300,18 @@ impl Work {
                     let sink: Arc<dyn PipelineSink> = self.replies.clone();
                     let forwarded = Forwarded {
                         leader,
-                        request: operation::for_forwarding(flight.request.clone()),
+                        request,
                         timeout: flight.budget.deadline.saturating_duration_since(now),
                         sink,
                         tag,
                     };
                     if let Err(cut) = self.api.layers.forward(&pipeline, forwarded) {
-                        let access = operation::access_kind(&flight.request);
-                        refused.push((tag, Refusal::from_cut(access, leader, &cut)));
+                        let (router, request) = (&self.api.router, &flight.request);
+                        let result = router.translate_forwarded(request, group, leader, Err(cut));
+                        refused.extend(result.err().map(|refusal| (tag, refusal)));
                     }
                 }
-                Route::Everywhere => {
+                Ok(Attempt::Everywhere) => {
                     flight.state = FlightState::Everywhere;
                     let (api, replies) = (self.api.clone(), Arc::clone(&self.replies));
                     let (request, deadline) = (flight.request.clone(), flight.budget.deadline);
@@ -336,12 +319,11 @@ impl Work {
                     tokio::spawn(async move {
                         let work = api.perform_everywhere(&request, deadline);
                         let answer = tokio::time::timeout_at(deadline.into(), work).await;
-                        let late = |_| Err(Refusal::timeout(operation::access_kind(&request)));
+                        let late = |_| Err(Router::timeout(&request));
                         replies.answer_of_all(tag, answer.unwrap_or_else(late));
                     });
                 }
-                Route::Frozen => refused.push((tag, Refusal::wrong_group())),
-                Route::Nowhere { leader } => refused.push((tag, Refusal::not_leader(leader))),
+                Err(refusal) => refused.push((tag, refusal)),
             }
         }
         if !batch.is_empty() {
@@ -365,7 +347,7 @@ impl Work {
                 FlightState::Parked => Refusal::not_leader(None),
                 FlightState::Unread { bytes } => Refusal::reply_dropped(Access::Read, bytes),
                 FlightState::Here | FlightState::Leader(_) | FlightState::Everywhere => {
-                    Refusal::timeout(operation::access_kind(&flight.request))
+                    Router::timeout(&flight.request)
                 }
             };
             self.finish(tag, Err(refusal), None, now);
@@ -397,10 +379,9 @@ impl Work {
         if parked.is_empty() {
             return parked;
         }
-        let shards = self.api.shards();
         parked.retain(|&tag| {
             let Some(flight) = self.flights.get_mut(tag) else { return false };
-            match operation::group_of(&flight.request, &shards) {
+            match self.api.router.group_of(&flight.request) {
                 Ok(group) => {
                     flight.group = group;
                     true

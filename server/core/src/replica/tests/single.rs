@@ -1,8 +1,7 @@
-//! A group of one member without Raft, and the same data under both engines.
+//! A group of one member in mode single, and the same data in both modes.
 
 use super::cluster::{Cluster, Disk, rejected};
 use crate::command::{Command, LogCommand, Put};
-use crate::consensus::EngineKind;
 use crate::replica::{
     CompactionConfig, Effects, Input, MemberChange, MemberError, Rejection, Replica, ReplicaError,
     Reply, TransferError,
@@ -17,18 +16,18 @@ const OFTEN: CompactionConfig = CompactionConfig {
     log_bytes_max: u64::MAX,
 };
 
-/// One node that ran under Raft, wrote `before` and stopped, and now runs alone.
+/// One node that ran in mode replicated, wrote `before` and stopped, and now runs alone.
 fn alone(compaction: CompactionConfig) -> Cluster {
     let mut cluster = Cluster::with_compaction(1, compaction);
     cluster.elect(1);
     cluster.put(1, "before", "raft");
-    switch(&mut cluster, EngineKind::Solo).expect("there is one member");
+    switch(&mut cluster, true).expect("there is one member");
     cluster
 }
 
-fn switch(cluster: &mut Cluster, engine: EngineKind) -> Result<(), ReplicaError> {
+fn switch(cluster: &mut Cluster, is_single: bool) -> Result<(), ReplicaError> {
     cluster.stop(1);
-    cluster.engine = engine;
+    cluster.is_single = is_single;
     cluster.start(1)
 }
 
@@ -74,6 +73,20 @@ fn an_entry_is_committed_when_it_is_durable() {
     assert_eq!(replica.take_effects().reads, [RequestId(93)]);
 }
 
+#[test]
+fn after_a_crash_no_local_read_misses_an_acknowledged_write() {
+    let mut cluster = alone(CompactionConfig::NEVER);
+    cluster.put(1, "k", "old");
+    let flushed = cluster.node(1).disk.state.clone();
+    cluster.put(1, "k", "new");
+    let disk = cluster.stop(1);
+    (disk.state, disk.log.hard_state.commit) = (flushed, 0);
+    cluster.start(1).expect("it was alone before");
+    assert!(replica(&mut cluster).admit_local_read().is_err());
+    cluster.put(1, "other", "v");
+    assert!(replica(&mut cluster).admit_local_read().is_ok());
+}
+
 /// A put of so many bytes.
 fn put(bytes: usize) -> LogCommand {
     let put = Put { key: "k".into(), value: vec![7; bytes].into(), lease: 0 };
@@ -86,7 +99,7 @@ fn every_start_is_a_new_term_that_is_durable_before_its_entries() {
     let mut cluster = alone(CompactionConfig::NEVER);
     let first = cluster.node(1).replica.term();
     cluster.put(1, "k", "v");
-    switch(&mut cluster, EngineKind::Solo).expect("it was alone before");
+    switch(&mut cluster, true).expect("it was alone before");
     assert_eq!(cluster.node(1).replica.term(), Term(first.0 + 1));
     let effects = replica(&mut cluster).take_effects();
     let hard_state = effects.persist[0].hard_state.clone().expect("the term comes first");
@@ -125,22 +138,22 @@ fn the_log_is_compacted_behind_snapshots_and_found_again() {
     assert_eq!(status.first_index.0, snapshot - 3 + 1);
     let log = &cluster.node(1).disk.log;
     assert_eq!((log.base.index.0 + 1, log.last_index()), (status.first_index.0, status.last_index));
-    switch(&mut cluster, EngineKind::Solo).expect("it was alone before");
+    switch(&mut cluster, true).expect("it was alone before");
     assert_eq!(cluster.get(1, "key").expect("it was written"), "59");
     assert!(is_applied(cluster.put(1, "key", "60")));
 }
 
 #[test]
-fn the_solo_engine_writes_the_log_of_a_group_with_one_voter() {
+fn mode_single_writes_the_log_of_a_group_with_one_voter() {
     let mut cluster = alone(CompactionConfig::NEVER);
-    cluster.put(1, "k", "solo");
+    cluster.put(1, "k", "single");
     // The state is older than the log, as after a crash.
     cluster.stop(1).state = MemoryStateStore::default();
-    cluster.engine = EngineKind::Raft;
+    cluster.is_single = false;
     cluster.start(1).expect("a log of one voter");
     cluster.elect(1);
     assert_eq!(cluster.get(1, "before").expect("it is in the log"), "raft");
-    assert_eq!(cluster.get(1, "k").expect("it is in the log"), "solo");
+    assert_eq!(cluster.get(1, "k").expect("it is in the log"), "single");
     // And it can grow now.
     let grown = cluster.add(1, 2);
     assert_eq!(grown.voters, [1, 2]);
@@ -153,7 +166,7 @@ fn the_solo_engine_writes_the_log_of_a_group_with_one_voter() {
 fn a_group_with_other_members_is_refused() {
     let mut cluster = Cluster::led(3);
     cluster.put(1, "k", "v");
-    let refused = switch(&mut cluster, EngineKind::Solo);
+    let refused = switch(&mut cluster, true);
     let Err(ReplicaError::NotAlone { members, .. }) = refused else { panic!("{refused:?}") };
     assert_eq!(members, [1, 2, 3].map(NodeId));
 
@@ -161,13 +174,13 @@ fn a_group_with_other_members_is_refused() {
     cluster.join(2);
     let (node, address) = (NodeId(2), "n2".to_owned());
     cluster.change_wholly(1, MemberChange::Add { node, address, stay_learner: true });
-    let refused = switch(&mut cluster, EngineKind::Solo);
+    let refused = switch(&mut cluster, true);
     std::assert_matches!(refused, Err(ReplicaError::NotAlone { .. }));
 
     // A node that waits to be added.
     let mut cluster = Cluster::led(1);
     cluster.stop(1);
-    cluster.engine = EngineKind::Solo;
+    cluster.is_single = true;
     *cluster.stopped(1) = Disk::default();
     let refused = cluster.start(1);
     let Err(error @ ReplicaError::NotAlone { .. }) = refused else { panic!("{refused:?}") };
@@ -182,7 +195,7 @@ fn members_that_the_log_changes_behind_the_state_are_refused() {
     cluster.change_wholly(1, MemberChange::Remove { node: NodeId(2) });
     let disk = cluster.stop(1);
     let after = std::mem::replace(&mut disk.state, before);
-    cluster.engine = EngineKind::Solo;
+    cluster.is_single = true;
     let refused = cluster.start(1);
     std::assert_matches!(refused, Err(ReplicaError::MembersUnsettled));
     // With the state that has it all, it is alone again.
