@@ -1,6 +1,6 @@
 //! The knowledge that a search has gathered from all its runs so far.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use nemesis::fault::ClusterShape;
@@ -67,6 +67,9 @@ pub(super) struct Corpus {
     /// The names of the basic runs that this command has started. The next command retries those without effect.
     #[serde(skip)]
     started_basics: BTreeSet<String>,
+    /// How often each of them has failed before its first fault.
+    #[serde(skip)]
+    failed_basics: BTreeMap<String, u32>,
     pub(super) survey: Survey,
     /// Whether a cluster failed to start with more nodes than the other runs have. Not saved, because the binaries may
     /// change between commands.
@@ -135,6 +138,17 @@ impl Corpus {
         self.pairs.add_planned(&started.freely_chosen_switches());
         for attempt in &started.chain.attempts {
             self.sites.count_try(&attempt.site, attempt.window);
+        }
+    }
+
+    /// Notes that a run has failed before its first fault, as when its cluster did not start. A basic run is made again.
+    pub(super) fn count_early_failure(&mut self, started: &Started) {
+        const ATTEMPTS_MAX: u32 = 6;
+        let Some(name) = started.chain.basic.map(Basic::name) else { return };
+        let failures = self.failed_basics.entry(name.clone()).or_default();
+        *failures += 1;
+        if *failures < ATTEMPTS_MAX {
+            self.started_basics.remove(&name);
         }
     }
 

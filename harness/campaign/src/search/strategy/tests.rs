@@ -287,6 +287,18 @@ fn long_runs_follow_the_basics_and_never_precede_them() {
     assert!(longest(&jobs[..basics + 13]) > Some(15) && longest(&jobs) > Some(60));
 }
 
+#[test]
+fn a_basic_run_whose_cluster_does_not_start_is_made_again_a_few_times() {
+    let (mut search, mut corpus) = (search(Some(World::Sealed), 1), Corpus::default());
+    let mut failing_run = |_| {
+        let job = search.next(&mut corpus, World::Sealed, Duration::MAX);
+        corpus.count_early_failure(&search.started[&job.name]);
+        search.started[&job.name].chain.basic
+    };
+    let basics = Vec::from_iter((0..7).map(&mut failing_run));
+    assert!(basics[..6].iter().all(|it| *it == basics[0]) && basics[6] != basics[0], "{basics:?}");
+}
+
 /// A simulated search of a system with a failover of 300 ms, whose basics are made.
 fn past_the_basics() -> (Search, Corpus) {
     let text = mine("concurrent = true").replacen("'true'", "'true', '{{ peers | length }}'", 1);
@@ -498,7 +510,7 @@ fn each_feature_soon_meets_a_catch_up_and_most_runs_have_three_nodes() {
     let mut corpus = Corpus::default();
     let mut missing = example("feature:leases feature:transactions operation:watches/future-watch");
     let mut usual = 0;
-    for _ in 0..60 {
+    for _ in 0..100 {
         let job = search.step(&mut corpus);
         let switches = search.record_job_end(&job.name).unwrap().switches;
         if example("fault:catch-up setting:--snapshot-entries=20").is_subset(&switches) {
@@ -506,7 +518,7 @@ fn each_feature_soon_meets_a_catch_up_and_most_runs_have_three_nodes() {
         }
         usual += usize::from(job.spec.nodes == 3);
     }
-    assert!(missing.is_empty() && usual > 30, "{missing:?}, {usual}");
+    assert!(missing.is_empty() && usual > 50, "{missing:?}, {usual}");
 }
 
 #[test]
