@@ -107,6 +107,11 @@ impl Exit {
         signal.map_or_else(|_| format!("status {}", self.status), |signal| signal.to_string())
     }
 
+    /// Whether the status stands for a signal. `exit(-1)` gives 255.
+    pub fn is_by_signal(&self) -> bool {
+        nix::sys::signal::Signal::try_from(self.status - 128).is_ok()
+    }
+
     pub fn is_by_sigkill(&self) -> bool {
         self.status == 128 + nix::libc::SIGKILL
     }

@@ -60,7 +60,7 @@ class Node:
         if SWITCH.endswith("a-standby") and not self.leads:
             raise Refused("not the leader")
         if SWITCH == "exits-behind-a-loop" and self.requests == 9 and not self.is_restarted:
-            os._exit(1)
+            os._exit(255)
         if not self.leads:
             return ask(self.peers[0], f, key, value)
         is_due = self.requests == 9 and not self.is_restarted

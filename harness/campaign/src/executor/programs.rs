@@ -181,7 +181,8 @@ mod tests {
             ("linked/wal.py", "pass"),
             ("library/data.bin", "1"),
             ("clients/client.js", "require('./wire')"),
-            ("clients/wire/index.js", "3"),
+            ("clients/wire/index.js", "require('../codec')"),
+            ("clients/codec/index.js", "3"),
             ("clients/pool.js", "2"),
         ];
         for (name, text) in files {

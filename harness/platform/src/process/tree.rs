@@ -110,9 +110,9 @@ pub(crate) fn servers(main: i32, processes: &BTreeMap<i32, i32>) -> Servers {
     let servers = BTreeSet::from_iter(processes.keys().copied().filter(listens));
     let executable = |pid: &i32| Process::new(*pid).ok()?.exe().ok();
     // A master judges its workers by itself.
-    let is_worker = |pid: &i32| {
-        servers.contains(&processes[pid]) || executable(&processes[pid]) == executable(pid)
-    };
+    let command = |pid: &i32| Process::new(*pid).ok()?.cmdline().ok();
+    let is_worker =
+        |pid: &i32| servers.contains(&processes[pid]) || command(&processes[pid]) == command(pid);
     let listening =
         servers.iter().copied().filter(|pid| !servers.contains(&main) && !is_worker(pid));
     let listening = Vec::from_iter(listening);

@@ -124,7 +124,7 @@ impl Adapter {
 
     /// The files among `named`, and for those in the project, the files that they may load: all below a named
     /// folder, and all with the extension of a named file that lie beside it or further down. A script outside of the
-    /// project only brings those beside it, and those in the folders beside it that it names.
+    /// project only brings those beside it, and those in the folders beside it that those name.
     fn with_modules(
         &self,
         named: BTreeSet<PathBuf>,
@@ -164,21 +164,28 @@ impl Adapter {
     }
 }
 
-/// The files with the extension of `script` that lie beside it, or below a folder there that it names, as in
+/// The files with the extension of `script` that lie beside it, or below a folder there that one of them names, as in
 /// `import store.core`.
 fn neighbours(script: &Path, is_output: &dyn Fn(&Path) -> bool) -> Vec<PathBuf> {
     let Some((folder, extension)) = script.parent().zip(script.extension()) else {
         return Vec::new();
     };
-    let names = names_in_script(&script_text(script).unwrap_or_default());
-    let parts =
-        BTreeSet::from_iter(names.iter().flat_map(|it| it.split(['.', '/'])).map(OsStr::new));
     let entries = folder.read_dir().into_iter().flatten().flatten().take(ENTRIES_MAX);
-    let files = entries.flat_map(|entry| match parts.contains(&*entry.file_name()) {
-        true if entry.path().is_dir() => files_below(&entry.path(), is_output),
-        _ => vec![entry.path()],
-    });
-    files.filter(|file| file.extension() == Some(extension)).collect()
+    let (mut folders, mut files): (Vec<_>, Vec<_>) =
+        entries.map(|it| it.path()).partition(|it| it.is_dir());
+    files.retain(|file| file.extension() == Some(extension));
+    files.sort();
+    for position in 0..SCRIPTS_MAX {
+        let Some(file) = files.get(position) else { break };
+        let names = names_in_script(&script_text(file).unwrap_or_default());
+        let parts =
+            BTreeSet::from_iter(names.iter().flat_map(|it| it.split(['.', '/'])).map(OsStr::new));
+        let named =
+            folders.extract_if(.., |it| it.file_name().is_some_and(|name| parts.contains(name)));
+        let below = BTreeSet::from_iter(named.flat_map(|it| files_below(&it, is_output)));
+        files.extend(below.into_iter().filter(|file| file.extension() == Some(extension)));
+    }
+    files
 }
 
 /// Such a file names the files that it includes, so its neighbours need not count.

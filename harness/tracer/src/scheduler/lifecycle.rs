@@ -180,7 +180,7 @@ impl World {
         self.wake_robust_futexes(id);
         self.record_event(process.node, &format!("process {} ended: {status}", process.inside))?;
         let signalled = process.last_signal.take().filter(|last| status == 128 + last.signal);
-        let server = process.server.take().filter(|_| (1..128).contains(&status));
+        let server = process.server.take().filter(|_| status != 0 && status != 128 + libc::SIGKILL);
         if let Some(child) = signalled.map(|it| it.program).or(server).zip(Some(status))
             && let Some(node) = self.nodes.get_mut(&process.node)
             && (node.main != Some(id) || node.stop.of_script.is_some())
@@ -216,12 +216,12 @@ impl World {
     pub(crate) fn note_listener(&mut self, thread: Id) {
         let Some(id) = self.threads.get(&thread).map(|it| it.process) else { return };
         let Some(process) = self.processes.get(&id) else { return };
-        let executable = |it: &Process| self.enclosure.read_proc_link(it.outside, "exe").ok();
+        let command = |it: &Process| self.enclosure.read_proc_file(it.outside, "cmdline").ok();
         let main = self.nodes.get(&process.node).and_then(|node| node.main);
         let parent = process.parent.and_then(|it| self.processes.get(&it));
         // A master judges its workers by itself.
-        let is_server =
-            main != Some(id) && parent.is_none_or(|it| executable(it) != executable(process));
+        let is_worker = parent.is_some_and(|it| it.has_listened || command(it) == command(process));
+        let is_server = main != Some(id) && !is_worker;
         let server = is_server.then(|| self.program_of(thread));
         if let Some(process) = self.processes.get_mut(&id) {
             (process.has_listened, process.server) = (true, server);

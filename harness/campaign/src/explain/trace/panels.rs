@@ -240,9 +240,9 @@ fn triggered_faults(
         .map(|fault| Strike { before: of_node(events, &fault, false), fault, without: None })
         .collect();
     triggered.sort_by_key(|triggered| triggered.fault.time);
-    if let Some((last, ReplayWithoutLastFault { outcome, observed })) =
-        triggered.last_mut().zip(without)
-    {
+    // The events of the first start have no times, so nothing tells which of them would have come next.
+    let last = triggered.last_mut().filter(|last| last.fault.time > 0);
+    if let Some((last, ReplayWithoutLastFault { outcome, observed })) = last.zip(without) {
         let rows: Vec<_> = observed.events.iter().filter_map(row).collect();
         last.without = Some((outcome.clone(), of_node(&rows, &last.fault, true)));
     }

@@ -7,6 +7,7 @@ use logs::log_lines;
 use platform::output::one_line;
 
 use crate::failure::{Failure, Kind};
+use crate::node_journal::{self, Change};
 use crate::run::RunSpec;
 use crate::run::logs::node_logs;
 use crate::run::recorded::Run;
@@ -23,6 +24,18 @@ pub(in crate::run) fn advice(run: &Run, spec: &RunSpec) -> String {
             let logged = log_lines::read_from_offset(&log, line.offset).next()?.text;
             let pattern = systems::pattern_for(failure.signature.message.as_ref()?, &logged)?;
             Some(format!("[logs] expected = [{pattern}]  # if that line is harmless"))
+        }
+        Kind::Crash(_) => {
+            let mut events = node_journal::of_node(run.journal(), failure.node?);
+            let status = events.find_map(|event| match &event.change {
+                Change::ChildDied { exit, .. }
+                    if event.time == failure.span.exact().map(|it| it.end) =>
+                {
+                    (!exit.is_by_signal()).then_some(exit.status)
+                }
+                _ => None,
+            })?;
+            Some(format!("[exits] expected = [{status}]  # if the server may end so at any time"))
         }
         Kind::NoRecovery if !has_crash => {
             let limit = (spec.recovery_limit * 4).max(Duration::from_secs(1)).as_secs();

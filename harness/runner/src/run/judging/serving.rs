@@ -301,21 +301,30 @@ fn unproved(
     // A cluster that has not recovered is a failure of its own.
     input.facts.recovery?;
     let kind = |it: &TimedOperation<'_>| (it.invocation.f.clone(), (input.is_read)(it.invocation));
-    let served = operations.iter().filter(|it| errors.is_served(it));
-    let served = BTreeSet::from_iter(served.map(|it| (it.node(), kind(it))));
+    let is_failed = |it: &TimedOperation<'_>| is_refused(it, errors) || errors.is_conflict(it);
+    // For each node and kind of request, the number of failures in the whole run; `None` once one was served.
+    let mut failures = BTreeMap::<_, Option<usize>>::new();
+    for it in operations {
+        let count = failures.entry((it.node(), kind(it))).or_insert(Some(0));
+        *count =
+            count.filter(|_| !errors.is_served(it)).map(|count| count + usize::from(is_failed(it)));
+    }
     let mut by_role = BTreeMap::<_, Option<Vec<&TimedOperation<'_>>>>::new();
     for it in calm.iter().filter(|it| it.leads || !input.has_standbys) {
         let (operation, offer) = (it.operation, (it.operation.node(), kind(it.operation)));
-        let counts = it.upheavals == 0 || !served.contains(&offer);
+        let counts = it.upheavals == 0 || failures[&offer].is_some();
         let failed = by_role.entry((offer, it.leads)).or_insert(Some(Vec::new()));
         match failed {
             _ if errors.is_served(operation) => *failed = None,
-            Some(all) if counts && is_refused(operation, errors) => all.push(operation),
+            Some(all) if counts && is_failed(operation) => all.push(operation),
             _ => {}
         }
     }
-    let mut unserved = by_role.into_iter().filter_map(|((_, leads), all)| Some((leads, all?)));
-    let (leads, all) = unserved.find(|(_, all)| all.len() >= stall(input).1)?;
+    let (leads, all) = by_role.into_iter().find_map(|((offer, leads), all)| {
+        // A run with dense faults has few calm operations.
+        let least = if failures[&offer] >= Some(OUTAGE.1) { 2 } else { stall(input).1 };
+        Some((leads, all.filter(|all| all.len() >= least)?))
+    })?;
     let (last, error) = all.last().map(|it| (it, error_of(it).unwrap_or_default()))?;
     let follow = (!leads).then(|| "`follow-leader = true`".to_owned());
     let expect = systems::pattern_for(error, error).map(|it| format!("`expected = [{it}]`"));

@@ -288,7 +288,7 @@ pub fn final_lines(log: &Path, count: usize) -> String {
 /// The failure of a node whose child process has crashed.
 pub(in crate::run) fn of_child(node: NodeId, program: &str, exit: &Exit) -> Failure {
     let (program, signal) = (program.escape_debug().to_string(), exit.name());
-    let how = if exit.status > 128 { "died of" } else { "exited with" };
+    let how = if exit.is_by_signal() { "died of" } else { "exited with" };
     let sentence = format!("{node} had a child process that {how} {signal}: {program}");
     let signature =
         Signature { name: Some(program), ended: Some(signal), ..Signature::of_check(CRASH) };

@@ -58,7 +58,7 @@ pub(in crate::run) fn judge(
                 process.exit = Some((exit, event.time));
                 // A script that ends with its server tells of the same failure.
                 let is_own = event.time.is_some_and(|time| time < quiet_until);
-                judge.children.retain(|(_, it, _)| it.status > 128 || !is_own);
+                judge.children.retain(|(_, it, _)| it.is_by_signal() || !is_own);
             }
             Change::ChildDied { program, exit }
                 if judge.is_crash_signal(exit) || judge.has_no_cause(exit, event.time) =>

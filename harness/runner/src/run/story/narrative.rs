@@ -181,7 +181,7 @@ fn of_node(event: &NodeEvent, together: &[Step<'_>]) -> String {
     match &event.change {
         Change::Exited(exit) => format!("{node} exits with {}.", exit.name()),
         Change::ChildDied { program, exit } => {
-            let how = if exit.status > 128 { "dies of" } else { "exits with" };
+            let how = if exit.is_by_signal() { "dies of" } else { "exits with" };
             format!("the process `{}` of {node} {how} {}.", program.escape_debug(), exit.name())
         }
         Change::HungAtStop { seconds } => {

@@ -16,6 +16,8 @@ pub(super) struct Errors {
     /// The refusals that their clients have marked as a correct "no", and that the history does not refute.
     correct: BTreeSet<u64>,
     unexplained: BTreeSet<u64>,
+    /// The refusals that only another open change can explain. They are no errors, but show no service either.
+    conflicts: BTreeSet<u64>,
 }
 
 impl Errors {
@@ -33,33 +35,39 @@ impl Errors {
         let held = by_key.values().flat_map(|it| with_expected_value(it, &on_key, &periods));
         let held = BTreeSet::from_iter(held);
 
-        let (mut correct, mut unexplained) = Default::default();
+        let (mut correct, mut unexplained, mut conflicts) = Default::default();
         for (operation, error) in all.iter().filter_map(|it| Some((it, error_of(it)?))) {
             let Event { f, index, .. } = operation.invocation;
             let is_change = !(input.is_read)(operation.invocation);
             let must_succeed = is_change && is_unconditional(f) || held.contains(index);
-            let may_be_no = is_change
-                && operation.outcome() == EventKind::Fail
-                && (on_key.contains(index) || !must_succeed && !marking.contains(f));
-            let set: &mut BTreeSet<u64> = match refusal::is_correct(error) {
-                true if !must_succeed || on_any_key.contains(index) => &mut correct,
-                // The check `clients` judges the failures of a client program.
-                _ if may_be_no
-                    || (input.is_declared)(error)
-                    || ClientFailure::from_error(error).is_some() =>
-                {
-                    continue;
-                }
-                _ => &mut unexplained,
+            let is_marked = refusal::is_correct(error);
+            let is_refusal = is_change && operation.outcome() == EventKind::Fail;
+            let overlaps = if is_marked { &on_any_key } else { &on_key }.contains(index);
+            let may_be_no = is_refusal && !must_succeed && (overlaps || !marking.contains(f));
+            // The check `clients` judges the failures of a client program.
+            let is_excused =
+                || (input.is_declared)(error) || ClientFailure::from_error(error).is_some();
+            let set: &mut BTreeSet<u64> = if is_marked && !must_succeed {
+                &mut correct
+            } else if may_be_no || is_excused() {
+                continue;
+            } else if is_refusal && overlaps {
+                &mut conflicts
+            } else {
+                &mut unexplained
             };
             set.insert(*index);
         }
-        Errors { correct, unexplained }
+        Errors { correct, unexplained, conflicts }
     }
 
     /// Whether `operation` has succeeded or got a correct "no", or has not ended.
     pub(super) fn is_served(&self, operation: &TimedOperation<'_>) -> bool {
         error_of(operation).is_none() || self.correct.contains(&operation.invocation.index)
+    }
+
+    pub(super) fn is_conflict(&self, operation: &TimedOperation<'_>) -> bool {
+        self.conflicts.contains(&operation.invocation.index)
     }
 
     pub(super) fn is_unexplained(&self, operation: &TimedOperation<'_>) -> bool {

@@ -124,6 +124,13 @@ fn a_marked_no_is_an_error_if_the_change_needs_nothing() {
 /// Judges a simulated run of 20 s without faults. `operation` gives the function, the latency in milliseconds and the
 /// outcome of the operation at each multiple of 250 ms. The node leads until the second `leads_until`.
 fn fails(leads_until: u64, operation: impl Fn(u64) -> (&'static str, u64, EventKind)) -> bool {
+    check_node(leads_until, operation).verdict == Verdict::Invalid
+}
+
+fn check_node(
+    leads_until: u64,
+    operation: impl Fn(u64) -> (&'static str, u64, EventKind),
+) -> Check {
     let operations = Vec::from_iter((0..80).map(|number| {
         let (f, latency, outcome) = operation(number);
         Op {
@@ -157,7 +164,7 @@ fn fails(leads_until: u64, operation: impl Fn(u64) -> (&'static str, u64, EventK
         is_read: &|event| event.f == "read",
         is_declared: &|_| false,
     };
-    check(&input).verdict == Verdict::Invalid
+    check(&input)
 }
 
 #[test]
@@ -202,6 +209,15 @@ fn a_slow_answer_among_quick_ones_shows_no_overload() {
     };
     assert!(fails(20, with_writes_of(1)));
     assert!(!fails(20, with_writes_of(200)));
+}
+
+#[test]
+fn conflicts_show_no_service() {
+    let writes = |outcome| check_node(20, move |_| ("write", 400, outcome)).verdict;
+    assert_eq!(
+        [writes(EventKind::Ok), writes(EventKind::Fail)],
+        [Verdict::Valid, Verdict::Unknown]
+    );
 }
 
 #[test]
@@ -305,6 +321,12 @@ fn a_node_that_never_serves_is_unknown_unless_it_is_a_declared_standby() {
     assert_eq!(only_first(false, 0).verdict, Verdict::Unknown, "no roles are known");
     assert_eq!(only_first(true, 1).verdict, Verdict::Valid);
     assert_ne!(only_first(true, 2).verdict, Verdict::Valid, "a leader is no standby");
+    // Only the first and the last 300 ms are calm.
+    let dense = [FaultRecord { installed_time: Some(3 * STEP), ..fault(0..10) }];
+    assert_eq!(
+        check_cluster(&dense, false, |_| 1, reads(|node, _| node == 1)).verdict,
+        Verdict::Unknown
+    );
     let leader = |second: u64| (second / 7) as u16 + 1;
     let in_turn = check_cluster(&[], false, leader, reads(|node, second| node == leader(second)));
     assert_eq!(in_turn.verdict, Verdict::Unknown);

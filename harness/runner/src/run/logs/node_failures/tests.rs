@@ -137,6 +137,7 @@ fn the_stop_of_a_node_is_no_failure_unless_the_node_crashes_then() {
 #[test]
 fn a_server_behind_a_script_may_exit_with_an_error_only_after_a_fault() {
     assert_eq!(judged(&["start", "child 1", "stop"], &[]), ["db: status 1 (died at 1)"]);
+    assert_eq!(judged(&["start", "child 255", "stop"], &[]), ["db: status 255 (died at 1)"]);
     assert_eq!(judged(&["start", "child 1", "exit 1", "stop"], &[]), ["status 1 (down since 2)"]);
     assert_eq!(judged(&["start", "allow", "exit 137", "start", "child 1", "stop"], &[]), [""; 0]);
     assert_eq!(judged(&["start", "stop", "child 1"], &[]), [""; 0]);

@@ -164,7 +164,8 @@ impl Cluster {
     fn note_children(&self, node: NodeId, seen: &mut Seen) {
         for child in self.platform.process().take_failed_children(node) {
             let status = child.status;
-            if status > 128 && !CRASH_STATUSES.contains(&status) {
+            if self.declared_exit(node, status).is_by_signal() && !CRASH_STATUSES.contains(&status)
+            {
                 continue;
             }
             // Several processes of this program may have died since the last call, each in another function.
