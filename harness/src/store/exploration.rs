@@ -62,6 +62,7 @@ fn outcomes(
         RunFailure { summary: found.violation.to_string(), ..RunFailure::of(signature.clone()) };
     let mut repetitions = Vec::new();
     if count == 1 {
+        output::note(&format!("a simulated cluster fails, and is shortened: {}", failure.summary));
         found.shorten();
         found.measure(1, None);
         failure.guarantee =

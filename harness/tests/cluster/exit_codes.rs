@@ -235,7 +235,7 @@ fn a_stopped_suite() {
     let seconds = json(&night.join("record.json"))["runs"][1]["seconds"].as_f64();
     assert!(seconds > Some(10.0), "the second case ran to its end: {seconds:?}");
     // A run is started only if 12 s are left behind its time limit.
-    let short = expect(&dir, 2, &format!("{line} --budget=17s"), "not run, out of time: 1 case");
+    let short = expect(&dir, 2, &format!("{line} --budget=17s"), "not run: 1 case");
     assert!(short.stdout.starts_with("suite two: 1 of 2 cases ran\n"), "{}", short.stdout);
 }
 

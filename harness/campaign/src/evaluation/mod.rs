@@ -115,7 +115,11 @@ pub fn evaluate(
     items.extend(counts.inconclusive_cases(has_findings, untested));
     if facts.is_finished && !facts.cases_not_run.is_empty() {
         let title = format!("{} did not run", item::list_cases(&facts.cases_not_run));
-        items.extend(untested.unless_waived("budget", title, "raise --budget"));
+        let remedy = match has_findings {
+            true => "raise --budget, or pass --keep-going if the suite stops at a failure",
+            false => "raise --budget",
+        };
+        items.extend(untested.unless_waived("budget", title, remedy));
     }
 
     // 5. The user's own checks must have tested something, unless waived. These rules do not apply

@@ -94,6 +94,11 @@ pub(crate) trait JobQueue {
     }
 
     fn done(&mut self, ended: EndedJob) -> anyhow::Result<()>;
+
+    /// Whether the jobs that have not started are no longer wanted. The repetitions of failed runs still are.
+    fn is_over(&self) -> bool {
+        false
+    }
 }
 
 /// Executes `jobs`, and then further jobs from `more`, as [`execute_queue`] does. Calls `done` after each run.
@@ -206,6 +211,9 @@ pub(crate) fn execute_queue(
                 waiting = running.job.repetitions(limits.reruns).chain(waiting).collect();
             }
             queue.done(finish(root, running, run))?;
+            if queue.is_over() {
+                waiting.retain(|job| job.is_repetition);
+            }
         }
     }
 }

@@ -113,7 +113,11 @@ impl<'a> Driver<'a> {
         self.grace = limits.grace.unwrap_or(GRACE);
         self.recorder.clock.get_or_insert_with(Instant::now);
         self.execute(source, limits, |source, evaluation, follow_ups| {
-            source.next(evaluation, follow_ups)
+            if source.is_over(evaluation) {
+                Vec::new()
+            } else {
+                source.next(evaluation, follow_ups)
+            }
         })
     }
 
@@ -361,5 +365,9 @@ where
         ended.fail_if_unwritable()?;
         let plan = self.driver.plans.remove(&ended.job.slot).unwrap_or_default();
         self.driver.on_end(self.source, plan, &ended)
+    }
+
+    fn is_over(&self) -> bool {
+        self.source.is_over(&self.driver.recorder.evaluation)
     }
 }

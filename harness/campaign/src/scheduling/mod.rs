@@ -50,6 +50,11 @@ pub(crate) trait RunSource {
     /// A source may take runs from `follow_ups` too, to investigate findings while it goes on.
     fn next(&mut self, evaluation: &Evaluation, follow_ups: &mut FollowUps) -> Vec<PlannedRun>;
 
+    /// Whether a failure has made the source's other runs unnecessary.
+    fn is_over(&self, _evaluation: &Evaluation) -> bool {
+        false
+    }
+
     /// A run with a new seed for a case whose runs were all inconclusive. `None` to give the case up.
     fn retry(&mut self, _case: &str, _evaluation: &Evaluation) -> Option<PlannedRun> {
         None

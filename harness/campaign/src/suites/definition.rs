@@ -69,6 +69,8 @@ pub struct Suite {
     pub(super) reruns: u32,
     /// Number of clusters that the in-process search of the store simulates.
     pub(super) explore: u64,
+    /// Whether no further case starts after a finding that is not accepted.
+    pub(super) stop_at_failure: bool,
     /// The requirements that the suite waives, as `--waive` does.
     pub(super) waive: Vec<String>,
     /// All cases, in the order of the file.
@@ -103,6 +105,8 @@ pub struct File {
     reruns: u32,
     #[serde(default)]
     explore: u64,
+    #[serde(default)]
+    stop_at_failure: bool,
     #[serde(default, deserialize_with = "waivers")]
     waive: Vec<String>,
     #[serde(default)]
@@ -238,6 +242,7 @@ fn parse(name: &str, path: &str, text: &str) -> Result<Suite, DefinitionError> {
         is_built_in: false,
         reruns: file.reruns,
         explore: file.explore,
+        stop_at_failure: file.stop_at_failure,
         waive: file.waive,
         cases,
     })

@@ -253,7 +253,7 @@ fn not_run(record: &Record) -> Markup {
     html! {
         @if !missing.is_empty() {
             section #not-run {
-                h2 { "Not run, out of time " span.muted { (missing.len()) " of " (record.cases.len()) } }
+                h2 { "Not run " span.muted { (missing.len()) " of " (record.cases.len()) } }
                 ul.plain { @for case in missing.iter().take(ROWS_MAX) { li { (case.id) } } }
                 (left_out(missing.len(), ROWS_MAX, "case"))
             }
@@ -380,7 +380,7 @@ mod tests {
             "leave out 1 repetition",
             "./runs/5/report.html",
             r#"<a href="findings/1.html">Finding 1</a>"#,
-            "Not run, out of time",
+            "Not run",
             "../2026-11-21/index.html",
             "served 97.0 %*",
             "definitions of an earlier release",

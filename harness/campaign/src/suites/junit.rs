@@ -76,7 +76,7 @@ fn test_of_case(id: &str, runs: &[&RunRecord], items: &[&Item]) -> TestCase {
     } else if runs.iter().all(|run| run.exit() != Exit::Valid) {
         status = TestCaseStatus::skipped();
         status.set_message(match runs.last() {
-            None => "not run, out of time".to_owned(),
+            None => "not run".to_owned(),
             Some(RunRecord { accepted: Some(label), .. }) => format!("accepted: {label}"),
             Some(run) => run.summary.clone(),
         });
@@ -114,7 +114,7 @@ mod tests {
             repeat: harness --seed 2</failure>
                     </testcase>
                     <testcase name="register pause" classname="run" time="0.000">
-                        <skipped message="not run, out of time"/>
+                        <skipped message="not run"/>
                     </testcase>
                 </testsuite>
                 <testsuite name="suite" tests="1" skipped="0" errors="1" failures="0" time="0.000">

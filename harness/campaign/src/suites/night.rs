@@ -34,7 +34,7 @@ use crate::executor::machine::Machine;
 use crate::executor::pool::cores;
 use crate::executor::programs::ProgramDigest;
 use crate::executor::shards::{ShardArgs, ShardRecord, ShardRun};
-use crate::scheduling::{Driver, EXPLAINING_MIN, ScenarioTarget};
+use crate::scheduling::{Driver, EXPLAINING_MIN, RunSource, ScenarioTarget};
 
 /// Up to this number of cores, there is one concurrent run per core. Larger machines are limited by their disk.
 const SMALL_MACHINE: usize = 8;
@@ -60,6 +60,9 @@ pub struct SuiteSpec {
     /// Start a new suite, even if the last one was stopped
     #[arg(long)]
     pub(crate) fresh: bool,
+    /// Run all cases, although the suite has `stop-at-failure`, as `smoke` does
+    #[arg(long)]
+    pub(crate) keep_going: bool,
     /// Folder for results
     #[arg(long, default_value = "results", value_name = "FOLDER")]
     pub out: PathBuf,
@@ -239,6 +242,7 @@ impl Selection {
             cases: &suite.cases,
             systems: &systems,
             has_budget: budget.is_some(),
+            stops_at_failure: suite.stop_at_failure && !spec.keep_going,
             night: &night,
             home: &home,
             earlier: &earlier,
@@ -307,6 +311,26 @@ fn run_phases(
         output::note(&line);
     }
     driver.run(source, limits)?;
+    if !source.is_over(driver.evaluation()) {
+        complete_evidence(&mut driver, source, spec, accepted)?;
+    }
+    // Several shards often explain the same finding, so they get no minimum.
+    let least = if source.shard.is_some() { Duration::ZERO } else { EXPLAINING_MIN };
+    let explaining =
+        spec.explain_budget.unwrap_or((spec.budget.unwrap_or(began.elapsed()) / 4).max(least));
+    driver.explain(source, explaining, Duration::ZERO)?;
+    source.record.campaign = driver.finish();
+    Ok(())
+}
+
+/// Makes the further runs that a suite needs to pass: retries, the scenarios of accepted findings, and negative controls.
+fn complete_evidence(
+    driver: &mut Driver<'_>,
+    source: &mut RunningSuite<'_>,
+    spec: &SuiteSpec,
+    accepted: &Accepted,
+) -> anyhow::Result<()> {
+    let RunningSuite { cases, systems, .. } = *source;
     driver.retry_inconclusive(source, false)?;
     for (position, entry) in accepted.entries.iter().enumerate() {
         let subject = systems.all().find(|subject| subject.name() == entry.system);
@@ -326,14 +350,7 @@ fn run_phases(
             .is_some_and(|it| it.valid > 0 || source.shard.is_some() && it.is_tested())
     };
     let groups = systems.control_groups(cases.iter().filter(may_pass));
-    driver.run_controls(&groups)?;
-    // Several shards often explain the same finding, so they get no minimum.
-    let least = if source.shard.is_some() { Duration::ZERO } else { EXPLAINING_MIN };
-    let explaining =
-        spec.explain_budget.unwrap_or((spec.budget.unwrap_or(began.elapsed()) / 4).max(least));
-    driver.explain(source, explaining, Duration::ZERO)?;
-    source.record.campaign = driver.finish();
-    Ok(())
+    driver.run_controls(&groups)
 }
 
 fn announce(suite: &Suite, record: &Record, jobs: usize) {

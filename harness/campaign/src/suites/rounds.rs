@@ -128,6 +128,7 @@ mod tests {
             let run = ResolvedRun::resolve(job.spec.clone().seed(seed)).unwrap();
             // Steps overlap where their author wants that.
             !job.spec.steps.is_empty()
+                || job.spec.mixed.is_some()
                 || run.all_faults
                 || run.faults.iter().all(|kind| acts_alone(kind.name, &run.plan))
         };

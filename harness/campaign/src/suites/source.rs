@@ -36,6 +36,7 @@ pub(super) struct RunningSuite<'a> {
     pub(super) first: Option<Vec<Job>>,
     /// Whether the user passed `--budget`, so that further rounds follow the first one.
     pub(super) has_budget: bool,
+    pub(super) stops_at_failure: bool,
     pub(super) night: &'a CampaignFolder,
     /// The folder that contains `night` and the earlier executions of the suite.
     pub(super) home: &'a CampaignFolders,
@@ -74,6 +75,10 @@ impl RunSource for RunningSuite<'_> {
         let first = self.rounds.without_finished(first.unwrap_or_default(), &self.record.runs);
         let jobs = if first.is_empty() && self.has_budget { self.next_round(None) } else { first };
         jobs.into_iter().map(|job| self.planned(job)).collect()
+    }
+
+    fn is_over(&self, evaluation: &Evaluation) -> bool {
+        self.stops_at_failure && evaluation.failing_findings().next().is_some()
     }
 
     fn retry(&mut self, case: &str, _: &Evaluation) -> Option<PlannedRun> {

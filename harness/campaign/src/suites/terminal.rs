@@ -63,7 +63,7 @@ pub(super) fn last_lines(
     if record.finished.is_none() {
         text += "stopped; the same command continues from here\n";
     } else if not_run > 0 {
-        text += &format!("not run, out of time: {}\n", words::format_count(not_run as u64, "case"));
+        text += &format!("not run: {}\n", words::format_count(not_run as u64, "case"));
     }
     let accepted = record.accepted_run_count();
     let of_accepted = if accepted > 0 { format!(", {accepted} accepted") } else { String::new() };
