@@ -389,6 +389,27 @@ impl LogCommand {
 mod tests {
     use super::*;
 
+    /// The field `command` lists the tags of [`Command`] again. No node could read an entry whose tag it lacks.
+    #[test]
+    fn an_entry_can_have_every_command() {
+        use prost::encoding::{DecodeContext, WireType, bytes};
+        let is_command = |tag: &u32| {
+            let (wire, context) = (WireType::LengthDelimited, DecodeContext::default());
+            // It panics at a tag that it does not have.
+            std::panic::catch_unwind(|| {
+                Command::merge(&mut None, *tag, wire, &mut &[0][..], context)
+            })
+            .is_ok()
+        };
+        let tags = Vec::from_iter((1..100).filter(is_command));
+        assert!(tags.len() > 10);
+        for tag in tags {
+            let mut entry = Vec::new();
+            bytes::encode(tag, &Vec::<u8>::new(), &mut entry);
+            assert!(LogCommand::decode(&entry[..]).unwrap().command.is_some(), "tag {tag}");
+        }
+    }
+
     #[track_caller]
     fn golden(command: Command, bytes: &[u8]) {
         let command = LogCommand::new(7, 2, command);

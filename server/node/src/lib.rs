@@ -21,6 +21,7 @@ pub mod listeners;
 pub mod metrics;
 pub mod open;
 pub mod open_files;
+mod operations;
 pub mod origin;
 pub mod resharding;
 pub mod security;

@@ -344,7 +344,9 @@ impl<'a> Hunt<'a> {
             self.state.succeeded += counts.ok;
         }
         self.state.corpus.measured.add_start(run, &started.trial.spec);
-        if !evidence.failures.is_empty() && run.recorded.as_ref().is_none_or(|it| it.faults.is_empty()) {
+        if !evidence.failures.is_empty()
+            && run.recorded.as_ref().is_none_or(|it| it.faults.is_empty())
+        {
             self.state.corpus.count_early_failure(started);
         }
         self.errors_in_a_row = if has_broken { self.errors_in_a_row + 1 } else { 0 };

@@ -205,20 +205,5 @@ fn denial_status(denial: Denial) -> Status {
 
 /// The operation of a gRPC method; none for methods that answer with a stream.
 fn operation(path: &str) -> Option<Operation> {
-    Some(match path.strip_prefix("/breakwater.kv.v1.Kv/")? {
-        "OpenSession" => Operation::OpenSession,
-        "Get" => Operation::Get,
-        "Put" => Operation::Put,
-        "Delete" => Operation::Delete,
-        "CompareAndSet" => Operation::CompareAndSet,
-        "Append" => Operation::Append,
-        "Txn" => Operation::Txn,
-        "Scan" => Operation::Scan,
-        "GrantLease" => Operation::GrantLease,
-        "KeepAlive" => Operation::KeepAlive,
-        "RevokeLease" => Operation::RevokeLease,
-        "Lock" => Operation::Lock,
-        "Unlock" => Operation::Unlock,
-        _ => return None,
-    })
+    Operation::of_method(path.strip_prefix("/breakwater.kv.v1.Kv/")?)
 }

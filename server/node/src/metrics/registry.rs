@@ -8,41 +8,7 @@ use server_core::shard::SHARDS_MAX;
 use server_core::types::NodeId;
 
 use super::instruments::{Counter, Gauge, Histogram};
-
-/// The operations of clients, as a label.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Operation {
-    OpenSession,
-    Get,
-    Put,
-    Delete,
-    CompareAndSet,
-    Append,
-    Txn,
-    Scan,
-    GrantLease,
-    KeepAlive,
-    RevokeLease,
-    Lock,
-    Unlock,
-}
-
-/// Every operation and its label, in the order of their numbers.
-pub const OPERATIONS: &[(Operation, &str)] = &[
-    (Operation::OpenSession, "open-session"),
-    (Operation::Get, "get"),
-    (Operation::Put, "put"),
-    (Operation::Delete, "delete"),
-    (Operation::CompareAndSet, "compare-and-set"),
-    (Operation::Append, "append"),
-    (Operation::Txn, "txn"),
-    (Operation::Scan, "scan"),
-    (Operation::GrantLease, "grant-lease"),
-    (Operation::KeepAlive, "keep-alive"),
-    (Operation::RevokeLease, "revoke-lease"),
-    (Operation::Lock, "lock"),
-    (Operation::Unlock, "unlock"),
-];
+pub use crate::operations::{OPERATIONS, Operation};
 
 /// The reasons why connections and requests are refused, as a label.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -273,10 +239,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tables_are_in_the_order_of_their_numbers() {
-        for (number, (operation, _)) in OPERATIONS.iter().enumerate() {
-            assert_eq!(*operation as usize, number);
-        }
+    fn refusals_are_in_the_order_of_their_numbers() {
         for (number, (refused, _)) in REFUSALS.iter().enumerate() {
             assert_eq!(*refused as usize, number);
         }

@@ -7,6 +7,7 @@ use proto::kv::pipelined_request::Request;
 use tonic::codegen::http::Method;
 
 use super::tokens::Right;
+use crate::operations::Operation;
 
 const KV: &str = "breakwater.kv.v1.Kv";
 
@@ -42,7 +43,7 @@ impl Route<'_> {
                 let (service, method) = parts.unwrap_or_default();
                 grpc_need(service, method)
             }
-            Route::Pipelined(request) => grpc_need(KV, method_of(request)),
+            Route::Pipelined(request) => Need::Right(Operation::of(request).right()),
             Route::Http(method, path) => http_need(method, path),
         }
     }
@@ -53,15 +54,11 @@ fn grpc_need(service: &str, method: &str) -> Need {
         ("grpc.health.v1.Health", _) => Need::Nothing,
         ("breakwater.raft.v1.Peer" | "breakwater.raft.v1.Groups", _) => Need::Peer,
         ("grpc.reflection.v1.ServerReflection" | "grpc.reflection.v1alpha.ServerReflection", _)
-        | (KV, "Get" | "Scan" | "Watch" | "Pipeline")
+        | (KV, "Watch" | "Pipeline")
         | ("breakwater.admin.v1.Admin", "Status" | "ListMembers" | "ListGroups") => {
             Need::Right(Right::Read)
         }
-        (
-            KV,
-            "OpenSession" | "Put" | "Delete" | "CompareAndSet" | "Append" | "Txn" | "GrantLease"
-            | "KeepAlive" | "RevokeLease" | "Lock" | "Unlock",
-        ) => Need::Right(Right::Write),
+        (KV, _) => Need::Right(Operation::of_method(method).map_or(Right::Admin, Operation::right)),
         _ => Need::Right(Right::Admin),
     }
 }
@@ -74,25 +71,6 @@ fn http_need(method: &Method, path: &str) -> Need {
         ("GET" | "HEAD", _) if is_key => Need::Right(Right::Read),
         ("PUT" | "DELETE", _) if is_key => Need::Right(Right::Write),
         _ => Need::Right(Right::Admin),
-    }
-}
-
-/// The gRPC method that performs the same operation.
-fn method_of(request: &Request) -> &'static str {
-    match request {
-        Request::OpenSession(_) => "OpenSession",
-        Request::Get(_) => "Get",
-        Request::Put(_) => "Put",
-        Request::Delete(_) => "Delete",
-        Request::CompareAndSet(_) => "CompareAndSet",
-        Request::Append(_) => "Append",
-        Request::Txn(_) => "Txn",
-        Request::Scan(_) => "Scan",
-        Request::GrantLease(_) => "GrantLease",
-        Request::KeepAlive(_) => "KeepAlive",
-        Request::RevokeLease(_) => "RevokeLease",
-        Request::Lock(_) => "Lock",
-        Request::Unlock(_) => "Unlock",
     }
 }
 

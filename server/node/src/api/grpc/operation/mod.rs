@@ -24,7 +24,6 @@ use super::refusal::{Access, Refusal};
 use super::router::ApiConfig;
 use crate::config::Limits;
 use crate::driver::{Answered, Ask};
-use crate::metrics::Operation as Label;
 pub(super) use scan::{key_range, page_keys, scanned, whole_range};
 pub(super) use write::to_wire;
 
@@ -141,25 +140,6 @@ pub(super) fn dropped_reply_error(request: &Request, bytes: usize) -> Refusal {
         if txn.context.is_some_and(|context| context.session == 0)
             && txn.then.iter().chain(&txn.otherwise).all(|it| matches!(it.operation, Some(Get(_)))));
     Refusal::reply_dropped(if only_reads { Access::Read } else { access_kind(request) }, bytes)
-}
-
-/// The label of a request in the metrics.
-pub(super) fn metric_label(request: &Request) -> Label {
-    match request {
-        Request::OpenSession(_) => Label::OpenSession,
-        Request::Get(_) => Label::Get,
-        Request::Put(_) => Label::Put,
-        Request::Delete(_) => Label::Delete,
-        Request::CompareAndSet(_) => Label::CompareAndSet,
-        Request::Append(_) => Label::Append,
-        Request::Txn(_) => Label::Txn,
-        Request::Scan(_) => Label::Scan,
-        Request::GrantLease(_) => Label::GrantLease,
-        Request::KeepAlive(_) => Label::KeepAlive,
-        Request::RevokeLease(_) => Label::RevokeLease,
-        Request::Lock(_) => Label::Lock,
-        Request::Unlock(_) => Label::Unlock,
-    }
 }
 
 /// Refuses a request that exceeds a limit, lacks a field or is invalid.

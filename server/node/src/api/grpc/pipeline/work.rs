@@ -25,7 +25,7 @@ use super::flight::{Flight, FlightState, Flights};
 use super::replies::{Arrival, Arrived, Replies};
 use crate::driver::AnswerSink;
 use crate::layers::Forwarded;
-use crate::metrics::Refused;
+use crate::metrics::{Operation, Refused};
 use crate::security::Caller;
 
 /// Size at which a frame of replies is closed. The last reply may exceed it.
@@ -176,7 +176,7 @@ impl Work {
             self.replies.release(tag);
         }
         self.admitted.leave(1);
-        let label = operation::metric_label(&flight.request);
+        let label = Operation::of(&flight.request);
         let metrics = self.api.metrics_of(flight.group);
         metrics.operation(label, now.saturating_duration_since(flight.began));
         if result.is_err() {
