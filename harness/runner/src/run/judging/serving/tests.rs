@@ -322,7 +322,8 @@ fn a_node_that_never_serves_is_unknown_unless_it_is_a_declared_standby() {
     assert_eq!(only_first(true, 1).verdict, Verdict::Valid);
     assert_ne!(only_first(true, 2).verdict, Verdict::Valid, "a leader is no standby");
     // Only the first and the last 300 ms are calm.
-    let dense = [FaultRecord { installed_time: Some(3 * STEP), ..fault(0..10) }];
+    let dense =
+        [FaultRecord { planned_time: 3 * STEP, installed_time: Some(3 * STEP), ..fault(0..10) }];
     assert_eq!(
         check_cluster(&dense, false, |_| 1, reads(|node, _| node == 1)).verdict,
         Verdict::Unknown
