@@ -90,7 +90,7 @@ fn damage_on_several_nodes_is_survived_in_any_setup_at_full_size() {
     assert_eq!(summary.findings, 0, "{summary}");
 }
 
-/// Each of these plans once failed. An earlier release wrote them, so its timing differed.
+/// Each of these plans once failed. Any change of the store may change their timing.
 #[test]
 fn stored_plans_open_and_are_valid() {
     let folder = format!("{}/tests/plans", env!("CARGO_MANIFEST_DIR"));

@@ -19,6 +19,7 @@ use protobuf::Message as _;
 use raft::eraftpb::{Message, MessageType};
 
 use super::raft_engine::RaftEngine;
+use crate::membership::Configuration;
 use crate::types::{LogIndex, NodeId};
 
 const OFFER: &[u8] = b"offer";
@@ -111,12 +112,17 @@ impl RaftEngine {
         }
     }
 
-    /// The age of the oldest uncommitted entry under a light load.
+    /// The age of the oldest uncommitted entry under a light load. Entries that may wait for the transfer of a snapshot
+    /// do not count, because another leader would have to begin that transfer again.
     fn measure_commit_wait(&mut self) -> usize {
+        let Configuration { voters, voters_outgoing, .. } = &self.configuration;
+        let mut progress =
+            voters.iter().chain(voters_outgoing).flat_map(|it| self.progress(NodeId(*it)));
+        let sends_snapshot = progress.any(|it| it.snapshot.is_some());
         let (committed, last) = (self.commit_index(), self.last_index());
         let Handover { ticks, uncommitted, .. } = &mut self.handover;
         let is_loaded = self.node.raft.uncommitted_size() > LIGHT_LOAD_BYTES;
-        uncommitted.retain(|(index, _)| *index > committed && !is_loaded);
+        uncommitted.retain(|(index, _)| *index > committed && !is_loaded && !sends_snapshot);
         let newest = uncommitted.back().map_or(committed, |(index, _)| *index);
         if last > newest && uncommitted.len() <= self.election_ticks {
             uncommitted.push_back((last, *ticks));
@@ -188,11 +194,13 @@ impl RaftEngine {
 
     fn count_echo(&mut self, from: NodeId, started: usize, echo: &Message) {
         let Message { commit: storage_ticks, reject_hint: last_index, .. } = *echo;
+        // A voter with a longer log would refuse its vote.
+        let would_vote = last_index <= self.last_index().0;
         let is_ahead = (self.last_index().0, from) > (last_index, self.id());
         let trial = self.handover.trial.as_mut().filter(|trial| trial.started == started);
         let Some(trial) = trial else { return };
         let round_trip = (self.handover.ticks - started) as u64;
-        if round_trip.saturating_add(storage_ticks) <= trial.delay_max as u64 {
+        if would_vote && round_trip.saturating_add(storage_ticks) <= trial.delay_max as u64 {
             trial.fast.insert(from);
             trial.is_first &= is_ahead;
         }
