@@ -33,6 +33,11 @@ pub(crate) fn tests() -> Vec<Test> {
             a_step_may_be_missed_only_if_another_acts,
         ),
         Test::ci(
+            "episodes::a_crash_during_a_shutdown_is_no_hang",
+            &[Simulation],
+            a_crash_during_a_shutdown_is_no_hang,
+        ),
+        Test::ci(
             "episodes::a_crash_of_all_includes_stalled_nodes",
             &[Simulation],
             a_crash_of_all_includes_stalled_nodes,
@@ -71,6 +76,12 @@ fn a_step_may_be_missed_only_if_another_acts() {
 
     let (_, refused) = run(&options, &steps[1..], 254);
     assert!(refused.stderr.contains("this is the first step"), "{}", refused.stderr);
+}
+
+fn a_crash_during_a_shutdown_is_no_hang() {
+    let steps = ["200ms for 100ms: kill one, after log of n1: SIGTERM", "500ms for 500ms: restart n1"];
+    let (_, ended) = run(&format!("{STORE} --time-limit=2s"), &steps, 2);
+    assert!(ended.stdout.contains("n1 was killed during its shutdown"), "{}", ended.stdout);
 }
 
 fn a_crash_of_all_includes_stalled_nodes() {

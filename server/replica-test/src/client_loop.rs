@@ -14,6 +14,8 @@ use super::world::World;
 
 /// Range of the time after which a client gives up an operation (microseconds).
 const DEADLINE: Range<u64> = 250_000..1_500_000;
+/// Number of hints at a leader that a client follows before it tries a random node.
+const HINTS_IN_A_ROW: u32 = 3;
 
 impl World {
     /// The client waits before its next operation.
@@ -211,7 +213,8 @@ impl World {
 
     /// This attempt certainly has no effect. Earlier ones may have one.
     fn refused(&mut self, client: usize, mut open: Open, leader: Option<server::types::NodeId>) {
-        open.node = match leader {
+        // Two removed nodes may name each other for ever.
+        open.node = match leader.filter(|_| !open.attempts.is_multiple_of(HINTS_IN_A_ROW + 1)) {
             // A hint that names the same node is outdated.
             Some(leader) if leader.0 as usize - 1 != open.node => leader.0 as usize - 1,
             _ => self.another_node(open.node),

@@ -264,6 +264,8 @@ impl Worker {
                         self.has_hung = true;
                         self.control.note_hung_stop(node, patience);
                     }
+                } else if terminates && !ended && status == Some(ENDED_BY_SIGKILL) {
+                    self.done.problem(format!("{node} was killed during its shutdown"));
                 } else if terminates && !ended {
                     let status = status.unwrap_or(-1);
                     let problem = format!(

@@ -307,7 +307,10 @@ impl World {
                 nodes.retain(|node| self.main_process(*node).is_some());
                 for &node in &nodes {
                     let process = self.main_process(node).unwrap_or(0);
-                    self.triggered_faults.down.insert(node, (index, process));
+                    // Whoever stops a node waits for its end, and starts it again.
+                    if !self.nodes[&node].stop.has_begun {
+                        self.triggered_faults.down.insert(node, (index, process));
+                    }
                     if fault.effect == Effect::Kill {
                         self.kill_node(node)?;
                     } else {

@@ -93,8 +93,7 @@ impl World {
                 serde_json::to_value(self.state(node))
             }
             Request::Terminate(node) => {
-                self.read_cpu_time(node);
-                self.triggered_faults.down.remove(&node);
+                self.begin_stop(node);
                 self.await_servers(node);
                 let own = self.processes.iter().filter(|(_, process)| process.node == node);
                 for process in own.map(|(id, _)| *id).collect::<Vec<Id>>() {
@@ -136,8 +135,7 @@ impl World {
                 serde_json::to_value(self.state(node))
             }
             Request::Stop { node, signal } => {
-                self.read_cpu_time(node);
-                self.triggered_faults.down.remove(&node);
+                self.begin_stop(node);
                 if let Some(main) = self.nodes.get(&node).and_then(|node| node.main) {
                     self.send_signal(main, signal);
                 }
@@ -214,6 +212,12 @@ impl World {
             Request::PacketCounters => serde_json::to_value(&self.network.links.packets),
         };
         Ok(answer.map_err(|error| error.to_string()))
+    }
+
+    fn begin_stop(&mut self, node: u16) {
+        self.read_cpu_time(node);
+        self.triggered_faults.down.remove(&node);
+        self.nodes.entry(node).and_modify(|node| node.stop.has_begun = true);
     }
 
     /// Gives a node its private /tmp, /dev/shm and IPC namespace for this start, if nodes have those.

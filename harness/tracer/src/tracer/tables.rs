@@ -164,6 +164,8 @@ pub(crate) struct Node {
 /// What a stop by SIGTERM awaits beside the main process.
 #[derive(Debug, Default)]
 pub(crate) struct Stop {
+    /// Whether the node has got the signal to stop.
+    pub(crate) has_begun: bool,
     /// The processes that listen behind a start script, each with its exit status once it has ended.
     pub(crate) servers: BTreeMap<Id, Option<i32>>,
     /// The other living processes that run the executable of one that listens, such as its workers.

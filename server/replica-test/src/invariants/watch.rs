@@ -94,6 +94,8 @@ impl Watch {
         match message.get_msg_type() {
             // Pre-votes name a term that no node has entered yet (thesis §9.6).
             MessageType::MsgRequestPreVote | MessageType::MsgRequestPreVoteResponse => Ok(()),
+            // A follower sends the probes of a handover, which promise nothing, before its term is durable.
+            MessageType::MsgReadIndexResp => Ok(()),
             kind => {
                 self.of(from).on_sent(term);
                 match kind {
