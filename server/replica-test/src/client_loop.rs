@@ -160,6 +160,10 @@ impl World {
             (Function::Open, Response::Done(session)) => {
                 self.clients[client].session = Some(session);
                 self.clients[client].sequence = 0;
+                // In a flood of visitors, a new session does not outlast a detour through removed nodes.
+                if open.after_heal {
+                    self.clients[client].home = node;
+                }
                 self.clients[client].open = None;
                 self.schedule_next_operation(client);
             }
