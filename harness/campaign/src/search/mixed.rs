@@ -14,6 +14,7 @@ use runner::run::watchers::role_watch;
 use runner::run::{RunSpec, World, combined};
 use runner::scenario::mixed::{EpisodeKind, Mix, Mixer};
 
+use super::draw::MATURE;
 use super::measured::Measured;
 use super::plan::{Plan, Technique};
 use super::space::Space;
@@ -59,7 +60,8 @@ pub(super) struct Mixed {
 
 impl Mixed {
     /// Draws the run with this `number` after the basics. A short search has few runs, so the choices that matter most
-    /// take turns: every second dense run has only storms, which are cheap, and find many mistakes in elections.
+    /// take turns: at first, every second dense run has only storms, which are cheap, and find many mistakes in
+    /// elections. A system that has survived those gets fewer, because its bugs are probably elsewhere.
     pub(super) fn draw(
         plan: &Plan,
         world: World,
@@ -83,7 +85,9 @@ impl Mixed {
             has_syncs: true,
         };
         let mut mix = mixer.mix(rng);
-        if number.is_multiple_of(2) && mixer.possible_kinds().contains(&EpisodeKind::Storm) {
+        let is_turn_of_storms =
+            if number < MATURE / 2 { number.is_multiple_of(2) } else { number % 8 == 6 };
+        if is_turn_of_storms && mixer.possible_kinds().contains(&EpisodeKind::Storm) {
             mix = Mix { kinds: vec![EpisodeKind::Storm], waits: false };
         } else if mix.is_pure_storm() {
             mix.kinds = mixer.possible_kinds();
