@@ -76,7 +76,8 @@ fn confirm_finds_a_bug_that_the_seed_of_its_plan_misses() {
 #[test_tiers::tier(ci)]
 fn a_stale_read_is_shown_with_the_write_that_it_missed() {
     let folder = tempfile::tempdir().unwrap();
-    let plan = "format = 1\nseed = 1\nsetup = 'plain'\nfaults-ms = 2000\nthink-ms = 20\nbug = 'local-reads'";
+    let plan = "format = 1\nseed = 1\nsetup = 'plain'\nfaults-ms = 2000\nthink-ms = 20\nbug = 'local-reads'\n\
+                rules = [{ action = 'isolate', node = 'leader', for-ms = 600, rest-ms = 100 }]";
     std::fs::write(folder.path().join("1.toml"), plan).unwrap();
     let story = expect(folder.path(), 1, "replay 1.toml");
     let mut lines = story.lines();

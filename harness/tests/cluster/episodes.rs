@@ -79,7 +79,8 @@ fn a_step_may_be_missed_only_if_another_acts() {
 }
 
 fn a_crash_during_a_shutdown_is_no_hang() {
-    let steps = ["200ms for 100ms: kill one, after log of n1: SIGTERM", "500ms for 500ms: restart n1"];
+    let steps =
+        ["200ms for 100ms: kill one, after log of n1: SIGTERM", "500ms for 500ms: restart n1"];
     let (_, ended) = run(&format!("{STORE} --time-limit=2s"), &steps, 2);
     assert!(ended.stdout.contains("n1 was killed during its shutdown"), "{}", ended.stdout);
 }

@@ -223,7 +223,7 @@ fn a_waiver_is_named() {
     describe(&project, "never-joins silent");
     let options = "--rate 30 --time-limit 2s --waive replicas,terms,agree";
     project.run(2, options, &["Unknown  cluster", "n3 served no operation"]);
-    project.run(0, &format!("{options},cluster"), &["(waived: --waive cluster)"]);
+    project.run(0, &format!("{options},cluster,serving"), &["(waived: --waive cluster)"]);
 }
 
 fn a_crash_in_a_control_counts() {

@@ -37,7 +37,13 @@ const CASES: &[Case] = &[
         &["no `add` succeeded on n1", "database is locked"],
     ),
     ("every_node_must_serve_again", "one-node-stops", &[QUIET], 3, &["no `read` succeeded on n2"]),
-    ("a_leader_alone_may_serve", "only-leader-serves", &[QUIET], 0, &["succeeded, on n1\n"]),
+    (
+        "followers_that_never_serve_are_unknown",
+        "only-leader-serves",
+        &[QUIET],
+        2,
+        &["n2 served no `add` as a follower", "`follow-leader = true`"],
+    ),
     (
         "a_frozen_replica_is_named",
         "frozen-replica",

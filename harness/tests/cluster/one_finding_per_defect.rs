@@ -29,7 +29,8 @@ fn replicas(switch: &str, line: &str) -> TestFolder {
     let dir = crate::defaults::replicas(switch, line);
     let adapter = dir.path().join("replicas.toml");
     let text = fs::read_to_string(&adapter).expect("the file was written");
-    fs::write(adapter, text.replace("client.follow-leader = true", "")).expect("it is our file");
+    fs::write(adapter, text.replace("follow-leader = true", "expected = ['not the leader']"))
+        .expect("it is our file");
     dir
 }
 

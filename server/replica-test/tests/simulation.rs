@@ -218,18 +218,10 @@ mod planted {
     }
 
     #[test_tiers::tier(ci)]
-    fn double_vote_is_found_in_the_history() {
-        is_found(Bug::DoubleVote, 300);
-    }
-
-    #[test_tiers::tier(ci)]
-    fn double_vote_is_found_in_the_votes() {
-        breaks(Bug::DoubleVote, "one-vote-a-term", 300);
-    }
-
-    #[test_tiers::tier(ci)]
-    fn unchecked_error_is_found_in_the_history() {
-        is_found(Bug::UncheckedError, 300);
+    fn the_assertions_of_the_driver_run_in_the_simulation() {
+        for bug in [Bug::DoubleVote, Bug::UncheckedError, Bug::ReadBeforeApply] {
+            breaks(bug, "crash", 300);
+        }
     }
 
     #[test]
@@ -265,10 +257,5 @@ mod planted {
     #[test_tiers::tier(ci)]
     fn lease_reads_is_found_in_the_history() {
         is_found(Bug::LeaseReads, 300);
-    }
-
-    #[test_tiers::tier(ci)]
-    fn read_before_apply_is_found_in_the_history() {
-        is_found(Bug::ReadBeforeApply, 300);
     }
 }
