@@ -14,7 +14,6 @@ use runner::run::watchers::role_watch;
 use runner::run::{RunSpec, World, combined};
 use runner::scenario::mixed::{EpisodeKind, Mix, Mixer};
 
-use super::draw::MATURE;
 use super::measured::Measured;
 use super::plan::{Plan, Technique};
 use super::space::Space;
@@ -29,6 +28,8 @@ const LENGTH_MAX: Duration = Duration::from_secs(16);
 /// has only storms, where a few make the logs differ.
 const OPERATIONS: f64 = 20.0;
 const STORM_OPERATIONS: f64 = 4.0;
+/// Number of runs after the basics in which storms have every second turn.
+const EARLY_RUNS: u64 = 16;
 /// The number of clients in a run with a backlog, and of their operations in each failover time.
 const BACKLOG: u16 = 48;
 /// Minimum operations per second. At a lower rate, faults would overlap with no operation.
@@ -86,7 +87,7 @@ impl Mixed {
         };
         let mut mix = mixer.mix(rng);
         let is_turn_of_storms =
-            if number < MATURE / 2 { number.is_multiple_of(2) } else { number % 8 == 6 };
+            if number < EARLY_RUNS { number.is_multiple_of(2) } else { number % 8 == 6 };
         if is_turn_of_storms && mixer.possible_kinds().contains(&EpisodeKind::Storm) {
             mix = Mix { kinds: vec![EpisodeKind::Storm], waits: false };
         } else if mix.is_pure_storm() {

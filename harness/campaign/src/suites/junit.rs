@@ -120,7 +120,7 @@ mod tests {
                 <testsuite name="suite" tests="1" skipped="0" errors="1" failures="0" time="0.000">
                     <testcase name="everything was tested">
                         <error message="register pause did not run" type="unknown">register pause did not run
-            hint: raise --budget; or waive this requirement: --waive budget</error>
+            hint: raise --budget, or pass --keep-going if the suite stops at a failure; or waive this requirement: --waive budget</error>
                     </testcase>
                 </testsuite>
             </testsuites>
