@@ -2,7 +2,7 @@
 //! the logs of their nodes have that output too.
 
 use std::collections::BTreeMap;
-use std::fs::File;
+use std::fs::{File, Metadata};
 use std::io::{self, Read, Seek, SeekFrom};
 use std::os::fd::BorrowedFd;
 use std::os::unix::fs::MetadataExt;
@@ -15,21 +15,38 @@ use nix::time::ClockId;
 
 /// Maximum number of files that are followed. Each takes a descriptor.
 const FILES_MAX: usize = 64;
+/// Maximum number of files whose length is noted. A script may redirect its output to any number of files.
+const NOTED_MAX: usize = 4096;
 
 /// The followed files of all nodes.
 #[derive(Debug)]
 pub struct Redirects {
-    /// By device and inode.
-    files: BTreeMap<(u64, u64), Followed>,
+    files: BTreeMap<FileId, Followed>,
     /// A time before the first start of a node.
     began: SystemTime,
+    /// When each node first started, for the nodes of [`Redirects::note_start`].
+    first_starts: BTreeMap<u16, SystemTime>,
+    /// The length of files when they became the output of a process.
+    lengths: BTreeMap<FileId, u64>,
+}
+
+/// The device, the inode and the time of creation, because a new file may get the inode of a deleted one.
+type FileId = (u64, u64, Option<SystemTime>);
+
+fn id_of(file: &Metadata) -> FileId {
+    (file.dev(), file.ino(), file.created().ok())
 }
 
 impl Default for Redirects {
     fn default() -> Redirects {
         // The kernel stamps files with this clock, which is up to a tick behind the exact one.
         let now = ClockId::CLOCK_REALTIME_COARSE.now().expect("Linux has this clock");
-        Redirects { files: BTreeMap::new(), began: SystemTime::UNIX_EPOCH + now.into() }
+        Redirects {
+            files: BTreeMap::new(),
+            began: SystemTime::UNIX_EPOCH + now.into(),
+            first_starts: BTreeMap::new(),
+            lengths: BTreeMap::new(),
+        }
     }
 }
 
@@ -42,23 +59,43 @@ struct Followed {
 }
 
 impl Redirects {
+    /// Call this before `node` starts. A file that exists by its first start is not its output, even if the run has
+    /// created the file, such as the copy of a mounted folder with old logs.
+    pub fn note_start(&mut self, node: u16) {
+        self.first_starts.entry(node).or_insert_with(|| {
+            let now = SystemTime::now();
+            // The node's own files must get a later time, and the clock of files moves in ticks.
+            let tick = ClockId::CLOCK_REALTIME_COARSE.res().expect("Linux has this clock");
+            std::thread::sleep(tick.into());
+            now
+        });
+    }
+
+    /// Call this before the process `pid` makes `descriptor` its output. What the file has by then is not output.
+    pub fn note_redirect(&mut self, proc: BorrowedFd<'_>, pid: i32, descriptor: i32) {
+        if self.lengths.len() < NOTED_MAX
+            && let Some((_, metadata)) = regular_file(proc, pid, descriptor, OFlag::O_PATH)
+        {
+            let length = self.lengths.entry(id_of(&metadata)).or_insert(u64::MAX);
+            *length = metadata.len().min(*length);
+        }
+    }
+
     /// Follows the output of the process `pid` of `node`, if it goes to regular files. `proc` is the folder /proc.
     /// The process must be a server: a script also writes data that way, as in `echo $key >file`.
     pub fn follow(&mut self, node: u16, proc: BorrowedFd<'_>, pid: i32) {
-        for path in [1, 2].map(|descriptor| format!("{pid}/fd/{descriptor}")) {
-            // To open a pipe would add a reader to it.
-            let status = fstatat(proc, path.as_str(), AtFlags::empty());
-            if status.is_ok_and(|it| it.st_mode & S_IFMT == S_IFREG)
-                && let flags = OFlag::O_RDONLY | OFlag::O_CLOEXEC | OFlag::O_NONBLOCK
-                && let Ok(file) = openat(proc, path.as_str(), flags, Mode::empty()).map(File::from)
-                && let Ok(metadata) = file.metadata()
-                && self.files.len() < FILES_MAX
+        let began = *self.first_starts.get(&node).unwrap_or(&self.began);
+        for descriptor in [1, 2] {
+            if self.files.len() < FILES_MAX
+                && let Some((file, metadata)) = regular_file(proc, pid, descriptor, OFlag::O_RDONLY)
             {
-                // What an older file has already may be of earlier runs.
-                let is_of_this_run = metadata.created().is_ok_and(|it| it >= self.began);
-                let copied = if is_of_this_run { 0 } else { metadata.len() };
+                // What an older file has already may be of earlier runs, unless it was emptied, as by `2>err.log`.
+                let is_new = metadata.created().is_ok_and(|it| it >= began)
+                    || flags(proc, pid, descriptor).is_some_and(|it| !it.contains(OFlag::O_APPEND));
+                let noted = self.lengths.get(&id_of(&metadata)).copied();
+                let copied = noted.unwrap_or(if is_new { 0 } else { metadata.len() });
                 let new = Followed { node: Some(node), file, copied };
-                let known = self.files.entry((metadata.dev(), metadata.ino())).or_insert(new);
+                let known = self.files.entry(id_of(&metadata)).or_insert(new);
                 known.node = known.node.filter(|it| *it == node);
             }
         }
@@ -86,10 +123,36 @@ impl Redirects {
     }
 }
 
+/// Opens the file of a process's descriptor, if it is a regular file.
+fn regular_file(
+    proc: BorrowedFd<'_>,
+    pid: i32,
+    descriptor: i32,
+    access: OFlag,
+) -> Option<(File, Metadata)> {
+    let path = format!("{pid}/fd/{descriptor}");
+    // To open a pipe would add a reader to it.
+    let status = fstatat(proc, path.as_str(), AtFlags::empty());
+    status.ok().filter(|it| it.st_mode & S_IFMT == S_IFREG)?;
+    let flags = access | OFlag::O_CLOEXEC | OFlag::O_NONBLOCK;
+    let file = File::from(openat(proc, path.as_str(), flags, Mode::empty()).ok()?);
+    let metadata = file.metadata().ok()?;
+    Some((file, metadata))
+}
+
+/// The flags with which a process's descriptor was opened.
+fn flags(proc: BorrowedFd<'_>, pid: i32, descriptor: i32) -> Option<OFlag> {
+    let path = format!("{pid}/fdinfo/{descriptor}");
+    let file = openat(proc, path.as_str(), OFlag::O_RDONLY | OFlag::O_CLOEXEC, Mode::empty());
+    let text = io::read_to_string(File::from(file.ok()?)).ok()?;
+    let octal = text.lines().find_map(|line| line.strip_prefix("flags:"))?;
+    i32::from_str_radix(octal.trim(), 8).ok().map(OFlag::from_bits_retain)
+}
+
 #[cfg(test)]
 mod tests {
     use std::io::Write;
-    use std::os::fd::AsFd;
+    use std::os::fd::{AsFd, AsRawFd};
     use std::process::{Command, Stdio};
 
     use super::*;
@@ -99,8 +162,9 @@ mod tests {
         let (mut output, log) =
             (tempfile::NamedTempFile::new().unwrap(), tempfile::tempfile().unwrap());
         writeln!(output, "an earlier run").unwrap();
+        let appending = File::options().append(true).open(&output).unwrap();
         let mut cat = Command::new("cat");
-        let cat = cat.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(output.reopen().unwrap());
+        let cat = cat.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(appending);
         let mut cat = cat.spawn().unwrap();
         let proc = File::open("/proc").unwrap();
         let mut redirects = Redirects { began: SystemTime::now(), ..Redirects::default() };
@@ -114,11 +178,9 @@ mod tests {
         assert_eq!(io::read_to_string(log).unwrap(), "first\nsecond\n");
     }
 
-    #[test]
-    fn a_file_of_this_run_is_copied_from_its_start() {
-        let (proc, mut redirects) = (File::open("/proc").unwrap(), Redirects::default());
-        let (mut output, log) = (tempfile::tempfile().unwrap(), tempfile::tempfile().unwrap());
-        writeln!(output, "an early panic").unwrap();
+    /// The log of node 1, whose server has `output`.
+    fn log_of(mut redirects: Redirects, output: File) -> String {
+        let (proc, log) = (File::open("/proc").unwrap(), tempfile::tempfile().unwrap());
         let mut cat = Command::new("cat");
         let cat = cat.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(output);
         let mut cat = cat.spawn().unwrap();
@@ -126,6 +188,46 @@ mod tests {
         redirects.copy(1, &log).unwrap();
         cat.wait().unwrap();
         (&log).rewind().unwrap();
-        assert_eq!(io::read_to_string(log).unwrap(), "an early panic\n");
+        io::read_to_string(log).unwrap()
+    }
+
+    /// A new file that is open for appending.
+    fn file_with(line: &str) -> File {
+        let mut file = tempfile::Builder::new().append(true).tempfile().unwrap().into_file();
+        writeln!(file, "{line}").unwrap();
+        file
+    }
+
+    #[test]
+    fn a_file_of_this_run_is_copied_from_its_start() {
+        assert_eq!(log_of(Redirects::default(), file_with("an early panic")), "an early panic\n");
+    }
+
+    #[test]
+    fn a_file_that_was_copied_for_the_node_is_not_its_output() {
+        let mut redirects = Redirects::default();
+        let copy = file_with("an old panic");
+        redirects.note_start(1);
+        assert_eq!(log_of(redirects, copy), "");
+    }
+
+    #[test]
+    fn an_older_file_that_is_overwritten_is_copied_from_its_start() {
+        let (mut redirects, mut file) = (Redirects::default(), tempfile::tempfile().unwrap());
+        redirects.note_start(1);
+        writeln!(file, "an early panic").unwrap();
+        assert_eq!(log_of(redirects, file), "an early panic\n");
+    }
+
+    #[test]
+    fn output_begins_where_the_file_ended_at_its_first_redirect() {
+        let (proc, mut redirects) = (File::open("/proc").unwrap(), Redirects::default());
+        let mut file = file_with("an old panic");
+        for line in ["first", "second"] {
+            let pid = std::process::id().cast_signed();
+            redirects.note_redirect(proc.as_fd(), pid, file.as_raw_fd());
+            writeln!(file, "{line}").unwrap();
+        }
+        assert_eq!(log_of(redirects, file), "first\nsecond\n");
     }
 }

@@ -249,6 +249,7 @@ impl ProcessControl for NodeProcesses {
         let host_name = slot.host_name.clone().unwrap_or_else(|| node.to_string());
         let (plan, ends) = StubPlan::new(isolation, host_name, machine, command, output, clock)?;
         self.watcher.crash_stacks().forget(node);
+        self.redirects.lock().note_start(node.0);
         // No scan may see a process of the node before its stub is known.
         let mut children = self.watcher.children();
         let forked = self.spawner.fork(plan)?;

@@ -68,6 +68,10 @@ impl World {
             _ if first as i32 == second as i32 => return self.leave(),
             _ => second as u32..=second as u32,
         };
+        if ![SYS_close, SYS_close_range].contains(&number) && matches!(second as i32, 1 | 2) {
+            let pid = self.process_of_mut(id)?.outside;
+            self.redirects.note_redirect(self.enclosure.proc(), pid, first as i32);
+        }
         let is_closed = |descriptor: i32| closed.contains(&descriptor.cast_unsigned());
         let process = self.caller(id)?.process;
         self.timers
