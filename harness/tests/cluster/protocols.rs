@@ -19,6 +19,7 @@ pub(crate) fn tests() -> Vec<Test> {
             &[Namespaces, Redis],
             forgetful_redis,
         ),
+        Test::ci("redis_replicas_that_refuse_cas_have_no_outage", &[Simulation, Redis], replicas),
         Test::ci(
             "a_nats_that_has_disabled_jetstream_is_restarted",
             &[Simulation, Nats],
@@ -64,6 +65,12 @@ fn forgetful_redis() {
     let lost =
         |line: &str| line.contains("Invalid") && line.contains("set-full") && line.contains("lost");
     assert!(ended.stdout.lines().any(lost), "{}", ended.stdout);
+}
+
+fn replicas() {
+    let options = "--system=redis-sentinel --world=simulated --nodes=3 --workload=register \
+                   --rate=200 --time-limit=20s --faults=none --seed=1";
+    TestFolder::new().expect_run(0, &Vec::from_iter(options.split(' ')));
 }
 
 fn nats_with_a_full_disk() {

@@ -18,9 +18,11 @@ use crate::{BoxFuture, Client, Completion, ReadMode};
 pub(super) const INTERFACES: &[Interface] =
     &[Interface::Register, Interface::SizedRegister, Interface::Set, Interface::Counter];
 
-/// Sets a key if it has the expected value, atomically.
-const CAS: &str = "if redis.call('GET', KEYS[1]) == ARGV[1] then \
-                   redis.call('SET', KEYS[1], ARGV[2]) return 1 else return 0 end";
+/// Sets a key if it has the expected value, atomically. The second `SET` changes nothing, but a replica refuses it.
+/// Otherwise a replica would answer "no" from its old data, and refuse only the requests that would have succeeded.
+const CAS: &str = "local found = redis.call('GET', KEYS[1]) \
+                   if found == ARGV[1] then redis.call('SET', KEYS[1], ARGV[2]) return 1 end \
+                   redis.call('SET', KEYS[1], '', found and 'NX' or 'XX') return 0";
 
 /// Beginnings of the errors with which Redis refuses a command before it executes it.
 const REFUSALS: &[&str] = &[
