@@ -114,8 +114,9 @@ pub fn read(folder: &CampaignFolders) -> anyhow::Result<CampaignGroup> {
             sample = Some((campaigns.len(), own));
         }
         campaigns.push(summary);
-        rendered.push((format!("{}/{INDEX}", night.name()), index::render(record, earlier)));
-        rendered.push((format!("{}/{JUNIT}", night.name()), junit::render(record)?));
+        let index = index::render(record, &evaluation, earlier);
+        rendered.push((format!("{}/{INDEX}", night.name()), index));
+        rendered.push((format!("{}/{JUNIT}", night.name()), junit::render(record, &evaluation)?));
         Ok(())
     })?;
     sample.into_iter().for_each(|(position, file)| campaigns[position].pages.push(file));

@@ -153,8 +153,9 @@ impl Record {
         night: &CampaignFolder,
         earlier: &[SuiteRunRow],
     ) -> anyhow::Result<()> {
-        write_index(&night.path, &index::render(self, earlier))?;
-        own_files::write(&night.path.join(JUNIT), junit::render(self)?.as_bytes())?;
+        let evaluation = self.evaluate();
+        write_index(&night.path, &index::render(self, &evaluation, earlier))?;
+        own_files::write(&night.path.join(JUNIT), junit::render(self, &evaluation)?.as_bytes())?;
         Ok(())
     }
 }

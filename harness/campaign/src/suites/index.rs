@@ -52,9 +52,8 @@ pub(super) fn render_suite_runs(suite: &str, rows: &[SuiteRunRow], older: &[&str
 }
 
 /// Renders the page. `earlier` are other runs of the suite, newest first.
-pub(super) fn render(record: &Record, earlier: &[SuiteRunRow]) -> String {
-    let evaluation = record.evaluate();
-    let headline = record.headline(&evaluation);
+pub(super) fn render(record: &Record, evaluation: &Evaluation, earlier: &[SuiteRunRow]) -> String {
+    let headline = record.headline(evaluation);
     let started = record.started.replace('T', " ").replace('Z', " UTC");
     let title = format!(
         "{}: {} of {}",
@@ -66,7 +65,7 @@ pub(super) fn render(record: &Record, earlier: &[SuiteRunRow]) -> String {
     let limits = headline.trim_start_matches(evaluation.verdict_word()).trim_start_matches(", ");
     let limits = if limits.is_empty() { String::new() } else { format!(" ({limits})") };
     let subject = format!("suite {}, {started}{limits}", record.suite);
-    let items = FailingItems::new(record, &evaluation);
+    let items = FailingItems::new(record, evaluation);
     page(
         &title,
         html! {
@@ -383,7 +382,7 @@ mod tests {
         let again = RunRecord { repetition: true, ..broken.clone() };
         let now = record(cases.clone(), vec![broken, again, run(&cases[1], 6, 0)]);
         let before = record(cases.clone(), vec![run(&cases[2], 1, 0)]);
-        let page = render(&now, &[SuiteRunRow::new("2026-11-21", &before)]);
+        let page = render(&now, &now.evaluate(), &[SuiteRunRow::new("2026-11-21", &before)]);
         for part in [
             "lost &lt;b&gt;7&lt;/b&gt;",
             "seen in 2 runs",
@@ -407,7 +406,11 @@ mod tests {
         let failed =
             |seed| run(&cases[(seed as usize).saturating_sub(4_000)], seed, Exit::Invalid.code());
         let record = record(cases.clone(), (0..5_000).map(failed).collect());
-        assert!(render(&record, &[]).contains("900 further columns"));
-        assert!(crate::suites::junit::render(&record).unwrap().contains(r#"failures="1000""#));
+        assert!(render(&record, &record.evaluate(), &[]).contains("900 further columns"));
+        assert!(
+            crate::suites::junit::render(&record, &record.evaluate())
+                .unwrap()
+                .contains(r#"failures="1000""#)
+        );
     }
 }

@@ -9,15 +9,14 @@ use report::exit_code::Exit;
 
 use super::items::FailingItems;
 use super::record::Record;
-use crate::evaluation::{Item, ItemKind};
+use crate::evaluation::{Evaluation, Item, ItemKind};
 use crate::executor::run_record::RunRecord;
 use crate::render::junit::test_status;
 
 /// Renders `junit.xml`. Cases that were not run are skipped tests.
-pub(super) fn render(record: &Record) -> Result<String, SerializeError> {
+pub(super) fn render(record: &Record, evaluation: &Evaluation) -> Result<String, SerializeError> {
     let mut report = Report::new(record.suite.as_str());
-    let evaluation = record.evaluate();
-    let failing = FailingItems::new(record, &evaluation);
+    let failing = FailingItems::new(record, evaluation);
     // The items that have no failed run among the test cases.
     let mut rest = BTreeSet::from_iter(0..failing.all.len());
     let by_case = record.by_case();
@@ -102,7 +101,8 @@ mod tests {
         let kill = case("register", "kill");
         let pause = case("register", "pause");
         let runs = vec![run(&kill, 1, 0), run(&kill, 2, 1)];
-        let xml = render(&record(vec![kill, pause], runs)).unwrap();
+        let record = record(vec![kill, pause], runs);
+        let xml = render(&record, &record.evaluate()).unwrap();
         expect![[r#"
             <?xml version="1.0" encoding="UTF-8"?>
             <testsuites name="nightly" tests="3" skipped="1" failures="1" errors="1" time="140.000">

@@ -465,8 +465,8 @@ mod tests {
         for text in [
             summary(&slow).text().to_owned(),
             slow.evaluate().terminal("".as_ref()),
-            index::render(&slow, &[]),
-            junit::render(&slow).unwrap(),
+            index::render(&slow, &slow.evaluate(), &[]),
+            junit::render(&slow, &slow.evaluate()).unwrap(),
         ] {
             assert!(text.contains("time went from 600 ms to 900 ms (x 1.50)"), "{text}");
             assert!(
@@ -480,7 +480,7 @@ mod tests {
             (slow.evaluate().tally().exit_code(), &*slow.headline(&slow.evaluate())),
             (0, "valid, 1 regression")
         );
-        assert!(!junit::render(&slow).unwrap().contains("<failure"));
+        assert!(!junit::render(&slow, &slow.evaluate()).unwrap().contains("<failure"));
     }
 
     #[test]
