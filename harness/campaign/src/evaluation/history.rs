@@ -100,7 +100,8 @@ impl History {
     }
 }
 
-/// A digest of the name and the options of each case of a suite run, by the name. A search has none.
+/// A digest of the name and the options of each case of a suite run, followed by that of its scenario if it is known.
+/// The key is the name. A search has none.
 pub(crate) type Definitions = BTreeMap<String, String>;
 
 /// One of the campaigns that are compared.
@@ -306,7 +307,7 @@ impl<'a> Compared<'a> {
         }
         let could_show = |(case, counts): &(&String, &CaseCounts)| {
             let had = FaultsAndSettings { faults: counts.faults.clone(), ..Default::default() };
-            let is_same = |definition| exposure.definitions.contains(definition);
+            let is_same = |own: &String| exposure.definitions.iter().any(|it| own.starts_with(it));
             let is_known_case =
                 exposure.cases.contains(*case) && self.definitions.get(*case).is_none_or(is_same);
             (exposure.cases.is_empty() || is_known_case)

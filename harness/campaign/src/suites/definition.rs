@@ -8,6 +8,7 @@ use runner::run::spec::waivers::parse_waiver;
 use runner::scenario::{LIMIT, Scenario, table_arguments};
 use runner::usage::BadUsage;
 use serde::Deserialize;
+use systems::seed::stream_seed;
 use toml::Value;
 
 use super::record::CaseRecord;
@@ -91,13 +92,26 @@ pub(super) struct Case {
 
 impl Case {
     /// Fails if its arguments are not those of a run.
-    pub(super) fn new(record: CaseRecord) -> Result<Case, BadUsage> {
+    pub(super) fn new(mut record: CaseRecord) -> Result<Case, BadUsage> {
         let has_scenario = record.has_option("scenario");
         let workload = format!("--workload={}", record.workload);
         let faults = (!has_scenario).then(|| format!("--faults={}", record.faults));
         let words = [workload].into_iter().chain(faults).chain(record.arguments.iter().cloned());
-        Ok(Case { spec: RunSpec::from_words(words)?, record })
+        let spec = RunSpec::from_words(words)?;
+        if let Some(path) = &spec.scenario {
+            let scenario = Scenario::read(path).map_err(|error| BadUsage(error.to_string()))?;
+            record.scenario_digest = digest(&scenario);
+        }
+        Ok(Case { spec, record })
     }
+}
+
+/// Changes with what `scenario` tests, but not with its comments or its place.
+fn digest(scenario: &Scenario) -> String {
+    let mut options = scenario.options.clone();
+    options.unset("adapter");
+    let text = serde_json::json!([options, scenario.steps]).to_string();
+    format!("{:016x}", stream_seed(0, &text))
 }
 
 #[derive(Debug, Deserialize)]
@@ -278,6 +292,19 @@ mod tests {
         let matrix = "[[matrix]]\nworkloads = ['set']\nfaults = ['kill']\n";
         let refused = parse("try", "try.toml", &format!("{matrix}{matrix}options = []")).err();
         assert!(refused.unwrap().to_string().contains("matrix number 2 has no case"));
+    }
+
+    #[test]
+    fn a_case_changes_with_the_steps_of_its_scenario_but_not_with_its_comments() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let case_with = |more: &str| {
+            let scenario = format!("format = 1\n[[step]]\nat = '1s'\nfault = 'kill'\n{more}");
+            std::fs::write(&file, scenario).unwrap();
+            let arguments = vec![format!("--scenario={}", file.path().display())];
+            Case::new(CaseRecord::new("kv", "none", &[], arguments, 1)).unwrap().record
+        };
+        assert_eq!(case_with("for = '2s'"), case_with("for = '2s' # long enough"));
+        assert_ne!(case_with("for = '2s'"), case_with("for = '1s'"));
     }
 
     #[test]

@@ -38,6 +38,9 @@ pub(crate) struct CaseRecord {
     pub arguments: Vec<String>,
     /// Number of runs in a round, each with its own seed.
     pub seeds: u32,
+    /// A digest of the options and steps of the case's scenario. Empty without a scenario, and before version 0.5.0.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub scenario_digest: String,
 }
 
 impl CaseRecord {
@@ -63,6 +66,7 @@ impl CaseRecord {
             variant,
             arguments,
             seeds,
+            scenario_digest: String::new(),
         }
     }
 
