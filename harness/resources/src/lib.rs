@@ -11,6 +11,8 @@ pub mod limits;
 mod processes;
 #[cfg(target_os = "linux")]
 mod redirects;
+#[cfg(target_os = "linux")]
+mod seen_part;
 
 use std::collections::BTreeMap;
 
@@ -21,7 +23,7 @@ use serde::{Deserialize, Serialize};
 pub use self::{
     data::DataMeter,
     processes::{CpuMeter, held_by},
-    redirects::Redirects,
+    redirects::{EarlierOutput, Redirects},
 };
 
 /// The file of a run that has a [`Sample`] in each line.

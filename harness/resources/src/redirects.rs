@@ -6,17 +6,20 @@ use std::fs::{File, Metadata};
 use std::io::{self, Read, Seek, SeekFrom};
 use std::os::fd::BorrowedFd;
 use std::os::unix::fs::MetadataExt;
+use std::sync::Arc;
 use std::time::SystemTime;
 
 use nix::fcntl::{AtFlags, OFlag, openat};
-use nix::libc::{S_IFMT, S_IFREG};
+use nix::libc::{O_APPEND, S_IFMT, S_IFREG};
 use nix::sys::stat::{Mode, fstatat};
 use nix::time::ClockId;
 
+use crate::seen_part::SeenPart;
+
+/// The descriptors of standard output and error.
+const OUTPUTS: [i32; 2] = [1, 2];
 /// Maximum number of files that are followed. Each takes a descriptor.
 const FILES_MAX: usize = 64;
-/// Maximum number of files whose length is noted. A script may redirect its output to any number of files.
-const NOTED_MAX: usize = 4096;
 
 /// The followed files of all nodes.
 #[derive(Debug)]
@@ -26,8 +29,6 @@ pub struct Redirects {
     began: SystemTime,
     /// When each node first started, for the nodes of [`Redirects::note_start`].
     first_starts: BTreeMap<u16, SystemTime>,
-    /// The length of files when they became the output of a process.
-    lengths: BTreeMap<FileId, u64>,
 }
 
 /// The device, the inode and the time of creation, because a new file may get the inode of a deleted one.
@@ -45,7 +46,6 @@ impl Default for Redirects {
             files: BTreeMap::new(),
             began: SystemTime::UNIX_EPOCH + now.into(),
             first_starts: BTreeMap::new(),
-            lengths: BTreeMap::new(),
         }
     }
 }
@@ -55,7 +55,27 @@ struct Followed {
     /// `None` if several nodes write to the file, because a line then belongs to no known node.
     node: Option<u16>,
     file: File,
-    copied: u64,
+    copied: SeenPart,
+}
+
+/// What the files of a process's standard output and error had when they were redirected. A child inherits it.
+#[derive(Debug, Clone, Default)]
+pub struct EarlierOutput([Option<(FileId, Arc<SeenPart>)>; 2]);
+
+impl EarlierOutput {
+    /// Call this before the process `pid` copies its descriptor `from` to `to`. `proc` is the folder /proc.
+    pub fn note(&mut self, proc: BorrowedFd<'_>, pid: i32, from: i32, to: i32) {
+        let Some(position) = OUTPUTS.iter().position(|it| *it == to) else { return };
+        self.0[position] = regular_file(proc, pid, from).and_then(|(file, metadata)| {
+            let id = id_of(&metadata);
+            let known = self.of(id).cloned();
+            Some((id, known.or_else(|| SeenPart::of(&file, metadata.len()).ok().map(Arc::new))?))
+        });
+    }
+
+    fn of(&self, file: FileId) -> Option<&Arc<SeenPart>> {
+        self.0.iter().flatten().find(|it| it.0 == file).map(|it| &it.1)
+    }
 }
 
 impl Redirects {
@@ -71,32 +91,28 @@ impl Redirects {
         });
     }
 
-    /// Call this before the process `pid` makes `descriptor` its output. What the file has by then is not output.
-    pub fn note_redirect(&mut self, proc: BorrowedFd<'_>, pid: i32, descriptor: i32) {
-        if self.lengths.len() < NOTED_MAX
-            && let Some((_, metadata)) = regular_file(proc, pid, descriptor, OFlag::O_PATH)
-        {
-            let length = self.lengths.entry(id_of(&metadata)).or_insert(u64::MAX);
-            *length = metadata.len().min(*length);
-        }
-    }
-
     /// Follows the output of the process `pid` of `node`, if it goes to regular files. `proc` is the folder /proc.
     /// The process must be a server: a script also writes data that way, as in `echo $key >file`.
-    pub fn follow(&mut self, node: u16, proc: BorrowedFd<'_>, pid: i32) {
+    /// `earlier` is empty in a real run, which does not see a process redirect its output.
+    pub fn follow(&mut self, node: u16, proc: BorrowedFd<'_>, pid: i32, earlier: &EarlierOutput) {
         let began = *self.first_starts.get(&node).unwrap_or(&self.began);
-        for descriptor in [1, 2] {
-            if self.files.len() < FILES_MAX
-                && let Some((file, metadata)) = regular_file(proc, pid, descriptor, OFlag::O_RDONLY)
-            {
-                // What an older file has already may be of earlier runs, unless it was emptied, as by `2>err.log`.
-                let is_new = metadata.created().is_ok_and(|it| it >= began)
-                    || flags(proc, pid, descriptor).is_some_and(|it| !it.contains(OFlag::O_APPEND));
-                let noted = self.lengths.get(&id_of(&metadata)).copied();
-                let copied = noted.unwrap_or(if is_new { 0 } else { metadata.len() });
-                let new = Followed { node: Some(node), file, copied };
-                let known = self.files.entry(id_of(&metadata)).or_insert(new);
+        for descriptor in OUTPUTS {
+            let Some((file, metadata)) = regular_file(proc, pid, descriptor) else { continue };
+            let id = id_of(&metadata);
+            if let Some(known) = self.files.get_mut(&id) {
                 known.node = known.node.filter(|it| *it == node);
+            } else if self.files.len() < FILES_MAX {
+                let is_new = metadata.created().is_ok_and(|it| it >= began);
+                let copied = match earlier.of(id) {
+                    Some(seen) => Ok(SeenPart::clone(seen)),
+                    None if is_new || was_emptied(proc, pid, descriptor, metadata.len()) => {
+                        Ok(SeenPart::default())
+                    }
+                    // What an older file has already may be of earlier runs.
+                    None => SeenPart::of(&file, metadata.len()),
+                };
+                self.files
+                    .extend(copied.map(|copied| (id, Followed { node: Some(node), file, copied })));
             }
         }
     }
@@ -110,12 +126,14 @@ impl Redirects {
     pub fn copy(&mut self, node: u16, mut log: &File) -> io::Result<()> {
         let mut deleted = Vec::new();
         for (key, followed) in self.files.iter_mut().filter(|(_, it)| it.node == Some(node)) {
+            let start = followed.copied.end_in(&followed.file)?;
             let metadata = followed.file.metadata()?;
-            // A start or a power loss may have shortened the file. No line is copied twice.
-            followed.copied = followed.copied.min(metadata.len());
-            followed.file.seek(SeekFrom::Start(followed.copied))?;
-            let mut new = (&followed.file).take(metadata.len() - followed.copied);
-            followed.copied += io::copy(&mut new, &mut log)?;
+            followed.file.seek(SeekFrom::Start(start))?;
+            let mut new = (&followed.file).take(metadata.len().saturating_sub(start));
+            let end = start + io::copy(&mut new, &mut log)?;
+            if [start, end] != [followed.copied.length(); 2] {
+                followed.copied = SeenPart::of(&followed.file, end)?;
+            }
             deleted.extend((metadata.nlink() == 0).then_some(*key));
         }
         self.files.retain(|key, _| !deleted.contains(key));
@@ -124,29 +142,28 @@ impl Redirects {
 }
 
 /// Opens the file of a process's descriptor, if it is a regular file.
-fn regular_file(
-    proc: BorrowedFd<'_>,
-    pid: i32,
-    descriptor: i32,
-    access: OFlag,
-) -> Option<(File, Metadata)> {
+fn regular_file(proc: BorrowedFd<'_>, pid: i32, descriptor: i32) -> Option<(File, Metadata)> {
     let path = format!("{pid}/fd/{descriptor}");
     // To open a pipe would add a reader to it.
     let status = fstatat(proc, path.as_str(), AtFlags::empty());
     status.ok().filter(|it| it.st_mode & S_IFMT == S_IFREG)?;
-    let flags = access | OFlag::O_CLOEXEC | OFlag::O_NONBLOCK;
+    let flags = OFlag::O_RDONLY | OFlag::O_CLOEXEC | OFlag::O_NONBLOCK;
     let file = File::from(openat(proc, path.as_str(), flags, Mode::empty()).ok()?);
     let metadata = file.metadata().ok()?;
     Some((file, metadata))
 }
 
-/// The flags with which a process's descriptor was opened.
-fn flags(proc: BorrowedFd<'_>, pid: i32, descriptor: i32) -> Option<OFlag> {
-    let path = format!("{pid}/fdinfo/{descriptor}");
-    let file = openat(proc, path.as_str(), OFlag::O_RDONLY | OFlag::O_CLOEXEC, Mode::empty());
-    let text = io::read_to_string(File::from(file.ok()?)).ok()?;
-    let octal = text.lines().find_map(|line| line.strip_prefix("flags:"))?;
-    i32::from_str_radix(octal.trim(), 8).ok().map(OFlag::from_bits_retain)
+/// Whether the file of a process's descriptor, which has this `length`, was emptied for the process, as by `2>err.log`.
+/// A program may also append by seeking to the end, but then the file is longer than what the program has written.
+fn was_emptied(proc: BorrowedFd<'_>, pid: i32, descriptor: i32, length: u64) -> bool {
+    let field = |file: &str, name: &str, radix: u32| {
+        let (path, flags) = (format!("{pid}/{file}"), OFlag::O_RDONLY | OFlag::O_CLOEXEC);
+        let file = File::from(openat(proc, path.as_str(), flags, Mode::empty()).ok()?);
+        let text = io::read_to_string(file).ok()?;
+        u64::from_str_radix(text.lines().find_map(|it| it.strip_prefix(name))?.trim(), radix).ok()
+    };
+    field(&format!("fdinfo/{descriptor}"), "flags:", 8).is_some_and(|it| it & O_APPEND as u64 == 0)
+        && field("io", "wchar:", 10).is_some_and(|written| written >= length)
 }
 
 #[cfg(test)]
@@ -169,7 +186,7 @@ mod tests {
         let proc = File::open("/proc").unwrap();
         let mut redirects = Redirects { began: SystemTime::now(), ..Redirects::default() };
         for (node, line) in [(1, "first"), (1, "second"), (2, "of any node")] {
-            redirects.follow(node, proc.as_fd(), cat.id().cast_signed());
+            redirects.follow(node, proc.as_fd(), cat.id().cast_signed(), &EarlierOutput::default());
             writeln!(output, "{line}").unwrap();
             [1, 2].into_iter().for_each(|node| redirects.copy(node, &log).unwrap());
         }
@@ -178,56 +195,50 @@ mod tests {
         assert_eq!(io::read_to_string(log).unwrap(), "first\nsecond\n");
     }
 
-    /// The log of node 1, whose server has `output`.
-    fn log_of(mut redirects: Redirects, output: File) -> String {
+    /// The log of node 1, whose server has `output`, and prints "early" before it is up.
+    fn log_of(mut redirects: Redirects, earlier: &EarlierOutput, output: File) -> String {
         let (proc, log) = (File::open("/proc").unwrap(), tempfile::tempfile().unwrap());
-        let mut cat = Command::new("cat");
-        let cat = cat.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(output);
-        let mut cat = cat.spawn().unwrap();
-        redirects.follow(1, proc.as_fd(), cat.id().cast_signed());
+        let mut server = Command::new("sh");
+        server.args(["-c", "echo early >&2; echo; exec cat"]);
+        let server = server.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(output);
+        let mut server = server.spawn().unwrap();
+        server.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+        redirects.follow(1, proc.as_fd(), server.id().cast_signed(), earlier);
         redirects.copy(1, &log).unwrap();
-        cat.wait().unwrap();
+        server.wait().unwrap();
         (&log).rewind().unwrap();
         io::read_to_string(log).unwrap()
     }
 
-    /// A new file that is open for appending.
-    fn file_with(line: &str) -> File {
-        let mut file = tempfile::Builder::new().append(true).tempfile().unwrap().into_file();
-        writeln!(file, "{line}").unwrap();
+    fn file_with(text: &str, appends: bool) -> File {
+        let mut file = tempfile::Builder::new().append(appends).tempfile().unwrap().into_file();
+        file.write_all(text.as_bytes()).unwrap();
         file
     }
 
     #[test]
     fn a_file_of_this_run_is_copied_from_its_start() {
-        assert_eq!(log_of(Redirects::default(), file_with("an early panic")), "an early panic\n");
+        let log = log_of(Redirects::default(), &EarlierOutput::default(), file_with("", true));
+        assert_eq!(log, "early\n");
     }
 
     #[test]
-    fn a_file_that_was_copied_for_the_node_is_not_its_output() {
-        let mut redirects = Redirects::default();
-        let copy = file_with("an old panic");
-        redirects.note_start(1);
-        assert_eq!(log_of(redirects, copy), "");
-    }
-
-    #[test]
-    fn an_older_file_that_is_overwritten_is_copied_from_its_start() {
-        let (mut redirects, mut file) = (Redirects::default(), tempfile::tempfile().unwrap());
-        redirects.note_start(1);
-        writeln!(file, "an early panic").unwrap();
-        assert_eq!(log_of(redirects, file), "an early panic\n");
-    }
-
-    #[test]
-    fn output_begins_where_the_file_ended_at_its_first_redirect() {
-        let (proc, mut redirects) = (File::open("/proc").unwrap(), Redirects::default());
-        let mut file = file_with("an old panic");
-        for line in ["first", "second"] {
-            let pid = std::process::id().cast_signed();
-            redirects.note_redirect(proc.as_fd(), pid, file.as_raw_fd());
-            writeln!(file, "{line}").unwrap();
+    fn a_file_that_is_older_than_its_node_is_copied_whole_only_if_it_was_emptied() {
+        for (text, appends, log) in
+            [("an old panic\n", true, ""), ("an old panic\n", false, ""), ("", false, "early\n")]
+        {
+            let mut redirects = Redirects::default();
+            let file = file_with(text, appends);
+            redirects.note_start(1);
+            assert_eq!(log_of(redirects, &EarlierOutput::default(), file), log);
         }
-        assert_eq!(log_of(redirects, file), "first\nsecond\n");
+    }
+
+    #[test]
+    fn output_begins_where_the_file_ended_at_its_redirect() {
+        let (proc, redirects) = (File::open("/proc").unwrap(), Redirects::default());
+        let (file, mut earlier) = (file_with("an old panic\n", true), EarlierOutput::default());
+        earlier.note(proc.as_fd(), std::process::id().cast_signed(), file.as_raw_fd(), 2);
+        assert_eq!(log_of(redirects, &earlier, file), "early\n");
     }
 }

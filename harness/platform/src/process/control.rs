@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::Signal;
 use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid};
 use parking_lot::{Mutex, MutexGuard};
-use resources::Redirects;
+use resources::{EarlierOutput, Redirects};
 
 use super::children;
 use super::log_pipe::LogPipe;
@@ -372,7 +372,7 @@ impl ProcessControl for NodeProcesses {
         {
             let main = Some(running.main).filter(|it| tree::has_socket(*it));
             for pid in servers.listening.into_iter().chain(main) {
-                self.redirects.lock().follow(node.0, proc.as_fd(), pid);
+                self.redirects.lock().follow(node.0, proc.as_fd(), pid, &EarlierOutput::default());
             }
         }
     }

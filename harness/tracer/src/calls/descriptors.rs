@@ -11,7 +11,7 @@ use super::perform;
 use crate::network::Protocol;
 use crate::scheduler::timers::Name;
 use crate::tracer::files::Opened;
-use crate::tracer::tables::{Descriptor, Id, Kind};
+use crate::tracer::tables::{Descriptor, Id, Kind, Process};
 use crate::tracer::world::{Action, Trouble, World};
 
 /// The ioctls about network interfaces.
@@ -68,12 +68,13 @@ impl World {
             _ if first as i32 == second as i32 => return self.leave(),
             _ => second as u32..=second as u32,
         };
-        if ![SYS_close, SYS_close_range].contains(&number) && matches!(second as i32, 1 | 2) {
-            let pid = self.process_of_mut(id)?.outside;
-            self.redirects.note_redirect(self.enclosure.proc(), pid, first as i32);
-        }
         let is_closed = |descriptor: i32| closed.contains(&descriptor.cast_unsigned());
         let process = self.caller(id)?.process;
+        if [SYS_dup2, SYS_dup3].contains(&number)
+            && let Some(Process { earlier_output, outside, .. }) = self.processes.get_mut(&process)
+        {
+            earlier_output.note(self.enclosure.proc(), *outside, first as i32, second as i32);
+        }
         self.timers
             .remove(process, |name| matches!(name, Name::Descriptor(timer) if is_closed(timer)));
         let process = self.process_of_mut(id)?;

@@ -44,7 +44,9 @@ impl World {
             let new = self.add_process(node, made)?;
             let armed = self.processes.get(&old).map(|process| process.armed.clone());
             let root = self.processes.get(&old).and_then(|process| process.root.clone());
+            let earlier_output = self.processes.get(&old).map(|it| it.earlier_output.clone());
             if let Some(process) = self.processes.get_mut(&new) {
+                process.earlier_output = earlier_output.unwrap_or_default();
                 process.root = root;
                 process.parent = Some(old);
                 process.armed = armed.unwrap_or_default();
@@ -240,7 +242,12 @@ impl World {
     pub(crate) fn follow_redirects(&mut self, node: u16) {
         let own = self.processes.values().filter(|it| it.node == node && it.has_listened);
         for process in own.filter(|_| self.log_pipes.contains_key(&node)) {
-            self.redirects.follow(node, self.enclosure.proc(), process.outside);
+            self.redirects.follow(
+                node,
+                self.enclosure.proc(),
+                process.outside,
+                &process.earlier_output,
+            );
         }
     }
 

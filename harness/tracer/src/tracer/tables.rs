@@ -66,6 +66,7 @@ pub(crate) struct Process {
     pub(crate) is_launcher: bool,
     /// Whether it has listened on a TCP port.
     pub(crate) has_listened: bool,
+    pub(crate) earlier_output: resources::EarlierOutput,
     /// The name of its program, if it has listened behind a start script, and is no worker of another process.
     pub(crate) server: Option<String>,
     /// Descriptors from which it reads signals, each with the set of its signals.
@@ -93,6 +94,7 @@ impl Process {
             root: None,
             is_launcher: false,
             has_listened: false,
+            earlier_output: resources::EarlierOutput::default(),
             server: None,
             signal_files: BTreeMap::new(),
             last_signal: None,
