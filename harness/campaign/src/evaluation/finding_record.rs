@@ -39,7 +39,7 @@ pub(crate) struct Description {
 }
 
 /// The runs that could show a failure.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Exposure {
     /// The cases, or the workloads of a search, in which it has occurred. Empty if it belongs to no case.
     pub(super) cases: BTreeSet<String>,

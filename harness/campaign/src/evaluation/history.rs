@@ -100,7 +100,7 @@ impl History {
     }
 }
 
-/// A digest of the name and the options of each case of a suite run, followed by that of its scenario if it is known.
+/// A digest of the name and the options of each case of a suite run, followed by that of its runs if it is known.
 /// The key is the name. A search has none.
 pub(crate) type Definitions = BTreeMap<String, String>;
 
@@ -203,7 +203,7 @@ impl<'a> Compared<'a> {
             known.iter().for_each(|it| seen[*it].push((number, finding)));
             positions.push((finding.example.id(), known[0]));
         }
-        records.iter_mut().zip(&seen).for_each(|(record, seen)| self.count(record, seen));
+        records.iter_mut().zip(&seen).for_each(|(record, seen)| self.count(record, seen, earlier));
         let ages =
             positions.into_iter().map(|(id, position)| (id, records[position].age())).collect();
         records.retain(|record| record.is_seen() || !accepted.iter().any(|it| is_of(it.1, record)));
@@ -268,9 +268,43 @@ impl<'a> Compared<'a> {
         }
     }
 
-    /// Counts the runs of this campaign, which has had these numbered findings of the `record`.
-    fn count(&self, record: &mut FindingRecord, seen: &[(usize, &Finding)]) {
+    /// Widens the exposure of `record` by its findings of this campaign. Further kinds of run may show the failure more
+    /// rarely, so their passes in the `earlier` campaigns since the first sighting count too.
+    fn widen_record(
+        &self,
+        record: &mut FindingRecord,
+        seen: &[(usize, &Finding)],
+        earlier: &[Compared<'_>],
+    ) {
+        let old = record.exposure.clone();
         seen.iter().for_each(|(_, finding)| self.widen(&mut record.exposure, finding));
+        if record.exposure == old {
+            return;
+        }
+        let first = earlier.iter().position(|it| it.name == record.first.campaign);
+        let is_new = record.first.campaign == self.name;
+        let since = if is_new { 0 } else { first.map_or(earlier.len(), |it| it + 1) };
+        let further =
+            |it: &Compared<'_>| it.clean_runs(&record.exposure).saturating_sub(it.clean_runs(&old));
+        let further: u64 = earlier[..since].iter().map(further).sum();
+        let is_kept = |own: &String| old.definitions.iter().any(|it| own.starts_with(it));
+        if !old.definitions.is_empty() && !self.definitions.values().any(is_kept) {
+            // The cases that gave the numbers are gone, and their rate says nothing about the present ones.
+            record.exposure.definitions.retain(|it| !old.definitions.contains(it));
+            (record.failed, record.runs, record.clean_runs) = (0, 0, 0);
+            record.before.clear();
+        }
+        record.clean_runs += further;
+    }
+
+    /// Counts the runs of this campaign, which has had these numbered findings of the `record`.
+    fn count(
+        &self,
+        record: &mut FindingRecord,
+        seen: &[(usize, &Finding)],
+        earlier: &[Compared<'_>],
+    ) {
+        self.widen_record(record, seen, earlier);
         let runs = self.clean_runs(&record.exposure);
         let Some(&(number, finding)) = seen.first() else {
             record.clean_runs += runs;

@@ -98,20 +98,24 @@ impl Case {
         let faults = (!has_scenario).then(|| format!("--faults={}", record.faults));
         let words = [workload].into_iter().chain(faults).chain(record.arguments.iter().cloned());
         let spec = RunSpec::from_words(words)?;
-        if let Some(path) = &spec.scenario {
-            let scenario = Scenario::read(path).map_err(|error| BadUsage(error.to_string()))?;
-            record.scenario_digest = digest(&scenario);
-        }
+        record.digest = digest(&spec)?;
         Ok(Case { spec, record })
     }
 }
 
-/// Changes with what `scenario` tests, but not with its comments or its place.
-fn digest(scenario: &Scenario) -> String {
-    let mut options = scenario.options.clone();
-    options.unset("adapter");
-    let text = serde_json::json!([options, scenario.steps]).to_string();
-    format!("{:016x}", stream_seed(0, &text))
+/// Changes with what a run tests, but not with comments, the places of files, or the tested program.
+fn digest(spec: &RunSpec) -> Result<String, BadUsage> {
+    const LEFT_OUT: [&str; 7] =
+        ["adapter", "scenario", "programs", "search_path", "upgrade_to", "bug", "out"];
+    let scenario = spec.scenario.as_deref().map(Scenario::read).transpose();
+    let steps = scenario.map_err(|error| BadUsage(error.to_string()))?.map(|it| it.steps);
+    // Defaults are left out, so that a new option of Breakwater changes no digest.
+    let (options, defaults) = (spec.recorded(), RunSpec::default().recorded());
+    let options = options.as_object().into_iter().flatten().filter(|(name, value)| {
+        !LEFT_OUT.contains(&name.as_str()) && defaults.get(name) != Some(value)
+    });
+    let text = serde_json::json!([Vec::from_iter(options), steps]).to_string();
+    Ok(format!("{:016x}", stream_seed(0, &text)))
 }
 
 #[derive(Debug, Deserialize)]
@@ -295,16 +299,27 @@ mod tests {
     }
 
     #[test]
-    fn a_case_changes_with_the_steps_of_its_scenario_but_not_with_its_comments() {
-        let file = tempfile::NamedTempFile::new().unwrap();
-        let case_with = |more: &str| {
-            let scenario = format!("format = 1\n[[step]]\nat = '1s'\nfault = 'kill'\n{more}");
-            std::fs::write(&file, scenario).unwrap();
-            let arguments = vec![format!("--scenario={}", file.path().display())];
-            Case::new(CaseRecord::new("kv", "none", &[], arguments, 1)).unwrap().record
+    fn a_case_changes_with_what_its_files_test_but_not_with_their_comments_or_places() {
+        let digest = |step: &str, options: &str| {
+            let folder = tempfile::tempdir().unwrap();
+            let scenario = format!("format = 1\n[[step]]\nat = '1s'\nfault = 'kill'\n{step}");
+            let adapter = format!(
+                "format = 2\n[node]\nstart = ['true']\n[client]\nprotocol = 'redis'\n[options]\n{options}"
+            );
+            let arguments = [("scenario", scenario), ("adapter", adapter)].map(|(name, text)| {
+                let file = folder.path().join(format!("{name}.toml"));
+                std::fs::write(&file, text).unwrap();
+                format!("--{name}={}", file.display())
+            });
+            Case::new(CaseRecord::new("set", "none", &[], arguments.into(), 1))
+                .unwrap()
+                .record
+                .digest
         };
-        assert_eq!(case_with("for = '2s'"), case_with("for = '2s' # long enough"));
-        assert_ne!(case_with("for = '2s'"), case_with("for = '1s'"));
+        let usual = digest("for = '2s'", "");
+        assert_eq!(digest("for = '2s' # long enough", "# none"), usual);
+        assert_ne!(digest("for = '1s'", ""), usual);
+        assert_ne!(digest("for = '2s'", "time-limit = '5s'"), usual);
     }
 
     #[test]

@@ -110,7 +110,7 @@ impl Record {
             // A planted bug changes the tested program, not the test.
             let arguments = case.portable_arguments().filter(|it| !it.starts_with("--bug="));
             let text = format!("{} {:?}", case.id, Vec::from_iter(arguments));
-            (case.id.clone(), format!("{:016x}{}", stream_seed(0, &text), case.scenario_digest))
+            (case.id.clone(), format!("{:016x}{}", stream_seed(0, &text), case.digest))
         };
         self.cases.iter().map(of_case).collect()
     }

@@ -38,15 +38,15 @@ pub(crate) struct CaseRecord {
     pub arguments: Vec<String>,
     /// Number of runs in a round, each with its own seed.
     pub seeds: u32,
-    /// A digest of the options and steps of the case's scenario. Empty without a scenario, and before version 0.5.0.
+    /// A digest of the options and steps of its runs, with those of its scenario and adapter file. Empty before version 0.5.0.
     #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub scenario_digest: String,
+    pub digest: String,
 }
 
 impl CaseRecord {
     /// The arguments without those that only say where the adapter file and the scenarios are.
     pub(super) fn portable_arguments(&self) -> impl Iterator<Item = &String> {
-        let is_place = |it: &str| it.starts_with("--adapter=") || it.starts_with("--scenario=/");
+        let is_place = |it: &str| it.starts_with("--adapter=") || it.starts_with("--scenario=");
         self.arguments.iter().filter(move |it| !is_place(it))
     }
 
@@ -66,7 +66,7 @@ impl CaseRecord {
             variant,
             arguments,
             seeds,
-            scenario_digest: String::new(),
+            digest: String::new(),
         }
     }
 

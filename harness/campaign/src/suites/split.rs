@@ -40,7 +40,7 @@ pub(super) fn cases_of(shard: Shard, cases: &[Case]) -> Result<Vec<Case>, BadUsa
 pub(super) fn plan_fingerprint(cases: &[Case]) -> String {
     let text = |Case { record: case, .. }: &Case| {
         let arguments = Vec::from_iter(case.portable_arguments());
-        format!("{} {} {arguments:?}", case.id, case.seeds)
+        format!("{} {} {arguments:?} {}", case.id, case.seeds, case.digest)
     };
     let texts: String = cases.iter().map(text).collect();
     format!("{} cases, {:016x}", cases.len(), stream_seed(0, &texts))

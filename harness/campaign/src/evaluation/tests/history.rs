@@ -55,6 +55,25 @@ fn runs_with_other_options_neither_clear_a_commit_nor_resolve_a_failure() {
 }
 
 #[test]
+fn a_failure_that_is_rare_with_other_options_does_not_keep_its_old_rate() {
+    let mut nights = Nights(Vec::new(), "--time-limit=6s");
+    nights.add("a", 5, 0);
+    nights.1 = "--time-limit=1s";
+    nights.add("a", 0, 10);
+    assert_eq!(nights.add("a", 1, 0), state(Rare, "..1"));
+    assert_eq!(nights.add("a", 0, 50), state(Rare, "..1"));
+}
+
+#[test]
+fn the_earlier_passes_of_a_further_case_with_the_failure_count() {
+    let mut nights = Nights::default();
+    nights.add("a", 5, 0);
+    nights.add("b", 0, 50);
+    assert_eq!(nights.add("b", 1, 0), state(Rare, "..1"));
+    assert_eq!(nights.add("b", 0, 10), state(Rare, "..1"));
+}
+
+#[test]
 fn a_rare_failure_keeps_its_first_commit_and_stays_open() {
     let mut nights = Nights::default();
     nights.add("a", 0, 20);
