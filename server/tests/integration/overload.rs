@@ -241,7 +241,16 @@ async fn large_writes_are_refused_by_their_bytes_and_small_requests_are_not() {
         };
         let mut client = Client::new(vec![cluster.address(leader)], options);
         let value = value.clone();
-        puts.spawn(async move { client.put(number.to_string(), value).await.unwrap_err() });
+        puts.spawn(async move {
+            // On a busy machine, the client's ping may time out behind the uploads, which ends its connection.
+            let deadline = tokio::time::Instant::now() + DEADLINE;
+            loop {
+                let error = client.put(number.to_string(), value.clone()).await.unwrap_err();
+                if error.failure().kind.is_some() || tokio::time::Instant::now() > deadline {
+                    return error;
+                }
+            }
+        });
     }
     let first = puts.join_next().await.unwrap().unwrap();
     assert_eq!((first.failure().kind, first.is_indefinite()), (Some(ErrorKind::Busy), false));
