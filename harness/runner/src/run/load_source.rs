@@ -19,6 +19,10 @@ const WORKERS_OF_A_NODE: usize = 6;
 /// Without commands, an operation waits for an assertion. The next one must follow at once, or a short
 /// fault between the two would count as untested.
 const OBSERVER_RATE: f64 = 100.0;
+/// The workloads whose clients wait on purpose, for up to half a second, and their shortest operation timeout. With a
+/// shorter one, a healthy system would seem to fail those operations.
+const WAITING_WORKLOADS: [&str; 4] = ["watch", "lock", "lock-set", "lease"];
+const WAITING_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
 /// The source of the load of the system with this adapter file.
 pub fn of(adapter_file: &Adapter) -> &'static dyn LoadSource {
@@ -103,7 +107,9 @@ impl LoadSource for Clients {
     }
 
     fn operation_timeout(&self, spec: &RunSpec) -> Option<Duration> {
-        Some(spec.operation_timeout)
+        let waits = spec.workload.split('+').any(|it| WAITING_WORKLOADS.contains(&it));
+        let least = if waits { WAITING_TIMEOUT_MIN } else { Duration::ZERO };
+        Some(spec.operation_timeout.max(least))
     }
 
     fn time_beside_load(&self, _: &Adapter) -> Duration {
