@@ -37,6 +37,7 @@ refusals! {
     READ_FENCED = "a newer token was shown before the read";
     WRITE_FENCED = "a newer token was shown before the write";
     LEASE_ENDED = "the lease has ended";
+    WATCH_ENDED = "the watch has ended";
 }
 
 /// The error that records a correct "no" with this reason.

@@ -13,7 +13,7 @@ pub(crate) const WATCH_TIME: Duration = Duration::from_millis(500);
 pub(crate) const POLL_TIME: Duration = Duration::from_millis(5);
 /// Maximum number of pages in a scan. No range has that many keys, so the checker finds repeated ones.
 pub(crate) const PAGES_MAX: usize = 32;
-pub(crate) const NOT_OPEN: Failure = Failure::Refused("the watch has ended");
+pub(crate) const NOT_OPEN: Failure = Failure::Refused(record::refusal::WATCH_ENDED);
 
 /// The bytes of a value: its JSON, but no bytes at all for the empty text.
 pub(crate) fn encode_value(value: &Value) -> Bytes {

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use test_runner::Requirement::{Namespaces, Nats, Redis, Simulation};
+use test_runner::Requirement::{Etcd, Namespaces, Nats, Redis, Simulation};
 use test_runner::Test;
 
 use crate::binary::{Ended, TestFolder};
@@ -20,6 +20,12 @@ pub(crate) fn tests() -> Vec<Test> {
             forgetful_redis,
         ),
         Test::ci("redis_replicas_that_refuse_cas_have_no_outage", &[Simulation, Redis], replicas),
+        Test::ci(
+            "missing_keys_and_compacted_watches_are_no_errors",
+            &[Simulation, Etcd],
+            compacted,
+        ),
+        Test::ci("a_watch_outlasts_a_short_operation_timeout", &[Simulation, Etcd], short_timeout),
         Test::ci(
             "a_nats_that_has_disabled_jetstream_is_restarted",
             &[Simulation, Nats],
@@ -70,6 +76,22 @@ fn forgetful_redis() {
 fn replicas() {
     let options = "--system=redis-sentinel --world=simulated --nodes=3 --workload=register \
                    --rate=200 --time-limit=20s --faults=none --seed=1";
+    TestFolder::new().expect_run(0, &Vec::from_iter(options.split(' ')));
+}
+
+fn compacted() {
+    let options = "--system=etcd --world=simulated --nodes=3 --workload=revisions --rate=100 \
+                   --with-operations=compact,old-watch --without-operations=read-put \
+                   --settings=progress=off --time-limit=5s --faults=none --seed=1";
+    let dir = TestFolder::new();
+    dir.expect_run(0, &Vec::from_iter(options.split(' ')));
+    let history = dir.only_run().text("history.jsonl");
+    assert!(history.contains("there is no such key") && !history.contains("was cancelled"));
+}
+
+fn short_timeout() {
+    let options = "--system=etcd --world=simulated --nodes=3 --workload=watch --rate=20 \
+                   --settings=progress=off --operation-timeout=400ms --time-limit=3s --faults=none --seed=1";
     TestFolder::new().expect_run(0, &Vec::from_iter(options.split(' ')));
 }
 

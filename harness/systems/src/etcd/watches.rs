@@ -43,7 +43,7 @@ pub(super) async fn apply(
     let mut responses = Vec::new();
     match receive(&mut watch, time, limit, &mut responses).await {
         Ok(()) => *kept = stays_open.then_some(watch),
-        Err(reason) if responses.is_empty() => return Err(Failure::without_effect(reason)),
+        Err(reason) if responses.is_empty() => return Err(reason),
         // Events before the end are as valid as those of a watch that went on.
         Err(_) => {}
     }
@@ -77,16 +77,22 @@ async fn receive(
     time: Duration,
     limit: u64,
     responses: &mut Vec<WatchResponse>,
-) -> Result<(), String> {
+) -> Result<(), Failure> {
     let end = Instant::now() + time;
     for _ in 0..limit {
         let Ok(response) = timeout_at(end, watch.message()).await else { break };
-        match response.map_err(|status| status.message().to_owned())?.ok_or("the watch ended")? {
+        let response = response.map_err(|status| Failure::without_effect(status.message()))?;
+        match response.ok_or_else(|| Failure::without_effect("the watch ended"))? {
             WatchResponse { watch_id: 1.., .. } => {}
-            WatchResponse { canceled: true, cancel_reason, compact_revision, .. } => {
-                return Err(format!(
-                    "the watch was cancelled: {cancel_reason} (oldest revision {compact_revision})"
-                ));
+            WatchResponse { canceled: true, compact_revision: oldest @ 1.., .. } => {
+                return Err(Failure::answered_no(format!(
+                    "the revisions before {oldest} are compacted"
+                )));
+            }
+            WatchResponse { canceled: true, cancel_reason, .. } => {
+                return Err(Failure::without_effect(format!(
+                    "the watch was cancelled: {cancel_reason}"
+                )));
             }
             WatchResponse { created: true, .. } => {}
             response => responses.push(response),

@@ -1,6 +1,6 @@
 //! Watches and scans of a range of keys, and the puts and deletes that change it.
 
-use proto::client::{Change, Changes, Keys, ReadMode, Watch};
+use proto::client::{Change, Changes, ClientError, ErrorKind, Keys, ReadMode, Watch};
 use record::refusal;
 use tokio::time::{Instant, timeout_at};
 use workloads::generator::Invocation;
@@ -39,7 +39,7 @@ pub(super) async fn apply(
         ("watch", _) => {
             let from = number("from").unwrap_or(0);
             connection.memory.watch = None;
-            let opened = connection.kv.watch(keys, from).await.map_err(Failure::without_effect)?;
+            let opened = connection.kv.watch(keys, from).await.map_err(end_of_watch)?;
             // The store has one watch on a stream, so the number of others does not matter.
             if number("others").is_none() {
                 return watch(opened, from).await;
@@ -83,7 +83,7 @@ async fn poll(open: &mut Option<Watch>, limit: u64) -> Result<Value, Failure> {
     let mut responses = Vec::new();
     for _ in 0..limit {
         let Ok(changes) = timeout_at(end, watch.next()).await else { break };
-        responses.push(response(&changes?));
+        responses.push(response(&changes.map_err(end_of_watch)?));
     }
     *open = Some(watch);
     Ok(Value::from(responses))
@@ -97,7 +97,7 @@ async fn watch(mut watch: Watch, from: u64) -> Result<Value, Failure> {
             Ok(Ok(changes)) => responses.push(response(&changes)),
             // Events before the error are as valid as those of a watch that ended normally.
             Ok(Err(_)) if !responses.is_empty() => break,
-            Ok(Err(error)) => return Err(Failure::without_effect(error)),
+            Ok(Err(error)) => return Err(end_of_watch(error)),
             Err(_) => break,
         }
     }
@@ -108,6 +108,13 @@ async fn watch(mut watch: Watch, from: u64) -> Result<Value, Failure> {
         responses.push(map([("events", Value::list([])), ("progress", progress)]));
     }
     Ok(Value::from(responses))
+}
+
+fn end_of_watch(error: ClientError) -> Failure {
+    match error.failure().kind {
+        Some(ErrorKind::Compacted) => Failure::answered_no(error),
+        _ => Failure::without_effect(error),
+    }
 }
 
 fn response(changes: &Changes) -> Value {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use record::refusal;
 use report::operations::TimedOperation;
 use systems::ClientFailure;
-use workloads::history::effect::{Dependence, well_known_effect};
+use workloads::history::effect::{Dependence, Effect, well_known_effect};
 use workloads::history::{Event, EventKind};
 
 use super::Input;
@@ -35,8 +35,9 @@ impl Errors {
         for (operation, error) in all.iter().filter_map(|it| Some((it, error_of(it)?))) {
             let Event { f, index, .. } = operation.invocation;
             let is_change = !(input.is_read)(operation.invocation);
-            let must_succeed = is_change && is_unconditional(f) || needless.contains(index);
             let is_marked = refusal::is_correct(error);
+            let must_succeed =
+                is_change && allows_no_refusal(f, is_marked) || needless.contains(index);
             let is_refusal = is_change && operation.outcome() == EventKind::Fail;
             let overlaps = if is_marked { &on_any_key } else { &on_key }.contains(index);
             let may_be_no = is_refusal && !must_succeed && (overlaps || !marking.contains(f));
@@ -81,7 +82,10 @@ pub(super) fn error_of<'a>(operation: &TimedOperation<'a>) -> Option<&'a str> {
     Some(completion.error.as_deref().unwrap_or_default())
 }
 
-/// Whether a change with this function needs nothing.
-fn is_unconditional(f: &str) -> bool {
-    well_known_effect(f).is_some_and(|(_, needs)| needs == Dependence::None)
+/// Whether a change with this function needs nothing. A removal may find nothing to remove, and its client then marks
+/// the refusal.
+fn allows_no_refusal(f: &str, is_marked: bool) -> bool {
+    well_known_effect(f).is_some_and(|(effect, needs)| {
+        needs == Dependence::None && !(effect == Effect::Removal && is_marked)
+    })
 }

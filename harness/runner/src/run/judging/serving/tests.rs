@@ -121,6 +121,13 @@ fn a_marked_no_is_an_error_if_the_change_needs_nothing() {
     assert_eq!(anomalies_of("transfer", &[], marked), [""; 0]);
 }
 
+#[test]
+fn a_delete_may_find_no_key_but_may_not_fail_otherwise() {
+    let with = |error| anomalies_of("delete", &[], |it| it.is_multiple_of(5).then_some(error));
+    assert_eq!(with(refusal::NO_KEY), [""; 0]);
+    assert_eq!(with("busy"), [RELAPSE]);
+}
+
 /// Judges a simulated run of 20 s without faults. `operation` gives the function, the latency in milliseconds and the
 /// outcome of the operation at each multiple of 250 ms. The node leads until the second `leads_until`.
 fn fails(leads_until: u64, operation: impl Fn(u64) -> (&'static str, u64, EventKind)) -> bool {
