@@ -97,8 +97,13 @@ async fn campaign(
 async fn revoke(connection: &mut Connection, lease: i64) -> Result<(), Failure> {
     let mut leases = LeaseClient::new(connection.session.channel.clone());
     connection.change.requested();
-    leases.lease_revoke(connection.session.request(LeaseRevokeRequest { id: lease })).await?;
-    Ok(())
+    match leases.lease_revoke(connection.session.request(LeaseRevokeRequest { id: lease })).await {
+        Ok(_) => Ok(()),
+        Err(status) if status.code() == tonic::Code::NotFound => {
+            Err(Failure::Refused(refusal::LEASE_ENDED))
+        }
+        Err(status) => Err(status.into()),
+    }
 }
 
 /// Returns the seconds for which the lease is promised to live.
