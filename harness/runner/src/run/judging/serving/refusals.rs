@@ -1,5 +1,5 @@
-//! Finds the refusals for which the history has no reason: a `cas` whose register had the expected value, a free lock, or a
-//! transaction without a rival. Pure.
+//! Finds the refusals for which the history has no reason: a `cas` whose register had the expected value, a `delete` of a
+//! key that exists, a free lock, or a transaction without a rival. Pure.
 //!
 //! A refusal that overlaps another change may be a conflict; `errors` decides that.
 
@@ -46,6 +46,7 @@ pub(super) fn without_reason(
     for register in by_key(&of(&["write", "cas"])).filter(|_| has_registers) {
         found.extend(with_expected_value(&register, &periods));
     }
+    found.extend(of_existing_keys(&of(&["write", "put", "delete"]), &periods));
     found
 }
 
@@ -95,6 +96,49 @@ fn with_expected_value(changes: &[&TimedOperation<'_>], periods: &Periods) -> Ve
     found
 }
 
+/// The refused deletes among `changes` whose node must have known that their key exists: the key was written in the
+/// same calm period, through that node or long before.
+fn of_existing_keys(changes: &[&TimedOperation<'_>], periods: &Periods) -> Vec<u64> {
+    let mut by_key = BTreeMap::<_, Vec<_>>::new();
+    for change in changes {
+        // The workloads with watches name the key in the value.
+        let Event { f, key, value, .. } = change.invocation;
+        let name = value[0].as_str().or(value.as_str()).filter(|_| f != "write");
+        by_key.entry((key, name)).or_default().push(*change);
+    }
+    let mut found = Vec::new();
+    for changes in by_key.into_values() {
+        let (overlapping, mut written) = (overlapping(&changes), None::<&TimedOperation<'_>>);
+        let period = |it: &TimedOperation<'_>| {
+            periods
+                .get(&it.invocation.index)
+                .filter(|_| !overlapping.contains(&it.invocation.index))
+        };
+        for change in changes {
+            let is_known = |write: &TimedOperation<'_>| {
+                period(write).is_some_and(|it| Some(it) == period(change))
+                    && has_heard_of(change, write)
+            };
+            match (change.outcome(), change.invocation.f == "delete") {
+                (EventKind::Ok, is_delete) => written = (!is_delete).then_some(change),
+                (EventKind::Fail, true) if written.is_some_and(is_known) => {
+                    found.push(change.invocation.index)
+                }
+                (EventKind::Fail, _) => {}
+                // This change may take effect at any later time.
+                _ => break,
+            }
+        }
+    }
+    found
+}
+
+/// Whether the node of `operation` must have known the `earlier` one: that node had acknowledged it, or it was old.
+fn has_heard_of(operation: &TimedOperation<'_>, earlier: &TimedOperation<'_>) -> bool {
+    earlier.node() == operation.node()
+        || earlier.end() < operation.invocation.time.checked_sub(SLOW)
+}
+
 /// The refused `operations` of one lock that asked for it when every holder had released it, or that its holder sent in
 /// the first half of the lease, and in the same calm period.
 fn of_lock(operations: &[&TimedOperation<'_>], periods: &Periods) -> Vec<u64> {
@@ -128,22 +172,21 @@ fn of_lock(operations: &[&TimedOperation<'_>], periods: &Periods) -> Vec<u64> {
 }
 
 /// The refused `transactions` that ran alone, had the money if they are transfers, and whose node must have known the
-/// latest change of each of their items: that node had acknowledged it, or it was old.
+/// latest change of each of their items.
 fn without_rival(transactions: &[&TimedOperation<'_>], opening_balance: i64) -> Vec<u64> {
     let overlapping = overlapping(transactions);
     let mut rivals = BTreeMap::<_, &TimedOperation<'_>>::new();
     let (mut gains, mut found) = (BTreeMap::<_, i64>::new(), Vec::new());
     // A read of all accounts may lock them, and so counts only as an overlap.
     for transaction in transactions.iter().filter(|it| it.invocation.f != "read") {
-        let Event { index, key, value, time, .. } = transaction.invocation;
+        let Event { index, key, value, .. } = transaction.invocation;
         let mut items = items(value).map(|(item, is_changed)| ((key, item), is_changed));
         let (from, to) = (value.get("from"), value.get("to"));
         let amount = value.get("amount").and_then(Value::as_i64).unwrap_or(0);
         let outcome = transaction.outcome();
         if outcome == EventKind::Fail {
             let is_known = |rival: &&TimedOperation<'_>| {
-                rival.outcome() == EventKind::Ok
-                    && (rival.node() == transaction.node() || rival.end() < time.checked_sub(SLOW))
+                rival.outcome() == EventKind::Ok && has_heard_of(transaction, rival)
             };
             let has_money = opening_balance + gains.get(&from).unwrap_or(&0) >= amount;
             let is_alone = !overlapping.contains(index)

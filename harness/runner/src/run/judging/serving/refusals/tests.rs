@@ -55,6 +55,24 @@ fn a_lock_is_refused_for_a_reason_while_another_client_may_hold_it() {
 }
 
 #[test]
+fn a_delete_is_refused_for_a_reason_unless_its_key_exists() {
+    let lines = [
+        r#"10 1 n1 fail delete "a""#,
+        r#"20 1 n1 ok put ["a",1]"#,
+        r#"30 1 n1 fail delete "a""#,
+        r#"40 1 n1 fail delete "b""#,
+        r#"50 2 n2 fail delete "a""#,
+        r#"900 2 n2 fail delete "a""#,
+        r#"910 2 n2 ok delete "a""#,
+        r#"920 2 n2 fail delete "a""#,
+        r#"930 2 n2 ok put ["a",2]"#,
+        r#"940 3 n2 info delete "a""#,
+        r#"950 2 n2 fail delete "a""#,
+    ];
+    assert_eq!(found(&lines, of_existing_keys), [30, 900]);
+}
+
+#[test]
 fn a_transaction_is_refused_for_a_reason_if_it_has_a_rival() {
     let lines = [
         r#"10 1 n1 ok txn [["w",1,1]]"#,
