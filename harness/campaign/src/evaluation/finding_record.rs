@@ -101,6 +101,15 @@ impl FindingRecord {
         good.map(|(commit, _)| commit)
     }
 
+    /// Forgets the numbers of runs, because those of an edited case say nothing about its present form. A commit that
+    /// they have proved good stays so.
+    pub(super) fn forget_rate(&mut self) {
+        self.before =
+            Vec::from_iter(self.last_good().map(|commit| (commit.clone(), u32::MAX.into())));
+        self.has_gaps |= self.clean_runs > 0;
+        (self.failed, self.runs, self.clean_runs) = (0, 0, 0);
+    }
+
     pub(crate) fn age(&self) -> FailureAge {
         let status = match self {
             _ if self.is_resolved() => Novelty::Resolved,

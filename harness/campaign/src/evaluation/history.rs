@@ -288,11 +288,10 @@ impl<'a> Compared<'a> {
             |it: &Compared<'_>| it.clean_runs(&record.exposure).saturating_sub(it.clean_runs(&old));
         let further: u64 = earlier[..since].iter().map(further).sum();
         let is_kept = |own: &String| old.definitions.iter().any(|it| own.starts_with(it));
-        if !old.definitions.is_empty() && !self.definitions.values().any(is_kept) {
-            // The cases that gave the numbers are gone, and their rate says nothing about the present ones.
+        let is_edited = |case: &String| self.definitions.get(case).is_some_and(|it| !is_kept(it));
+        if !old.definitions.is_empty() && old.cases.iter().all(is_edited) {
             record.exposure.definitions.retain(|it| !old.definitions.contains(it));
-            (record.failed, record.runs, record.clean_runs) = (0, 0, 0);
-            record.before.clear();
+            record.forget_rate();
         }
         record.clean_runs += further;
     }

@@ -107,8 +107,11 @@ impl Record {
 
     fn definitions(&self) -> Definitions {
         let of_case = |case: &CaseRecord| {
-            // A planted bug changes the tested program, not the test.
-            let arguments = case.portable_arguments().filter(|it| !it.starts_with("--bug="));
+            // These change the tested program, not the test.
+            let of_program = ["--bug=", "--programs=", "--search-path=", "--upgrade-to="];
+            let arguments = case
+                .portable_arguments()
+                .filter(|it| !of_program.iter().any(|name| it.starts_with(name)));
             let text = format!("{} {:?}", case.id, Vec::from_iter(arguments));
             (case.id.clone(), format!("{:016x}{}", stream_seed(0, &text), case.digest))
         };

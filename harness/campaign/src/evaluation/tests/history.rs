@@ -65,6 +65,18 @@ fn a_failure_that_is_rare_with_other_options_does_not_keep_its_old_rate() {
 }
 
 #[test]
+fn a_record_keeps_its_commits_and_gaps_if_its_case_is_edited_or_missing() {
+    for (case, options) in [("a", "--time-limit=6s"), ("b", "")] {
+        let mut nights = Nights::default();
+        nights.add("a", 0, 5);
+        assert_eq!(nights.add("a", 5, 0), state(New, "1..2"));
+        nights.add("a", 0, 1);
+        nights.1 = options;
+        assert_eq!(nights.add(case, 5, 0), state(Rare, "1..2"));
+    }
+}
+
+#[test]
 fn the_earlier_passes_of_a_further_case_with_the_failure_count() {
     let mut nights = Nights::default();
     nights.add("a", 5, 0);
