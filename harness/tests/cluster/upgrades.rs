@@ -45,9 +45,12 @@ fn every_node_changes_its_program() {
         sha256sum other "$0" | cut -c 1-12"#,
     );
     let (old, new) = checksums.trim().split_once('\n').expect("there are two");
-    // On a slow machine the rolling restart may heal before each node has had its turn.
+    // On a slow machine the rolling restart may heal before each node has had its turn. It must end long before the
+    // final restart, which would otherwise begin after the time limit.
+    let run =
+        ["--nodes=3", "--time-limit=16s", "--faults=none", "--step=1s for 6s: rolling-restart"];
     let programs = ["--programs", "old", "--upgrade-to", "built-in", "--ending", "restart"];
-    dir.expect_run(0, &[&ROLLING[..], &programs].concat());
+    dir.expect_run(0, &[&run[..], &programs].concat());
     dir.only_run().assert_valid();
     dir.only_run().installed("rolling-restart");
     let went = |node| format!("{node} went from sha256:{old} to sha256:{new}");
