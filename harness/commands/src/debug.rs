@@ -246,8 +246,7 @@ fn attach(
 
 /// Runs gdb to its end, or until this process is asked to stop. Ctrl-C is meant for gdb meanwhile.
 fn run_gdb(command: &mut Command) -> std::io::Result<std::process::ExitStatus> {
-    let mut gdb = command.spawn()?;
-    let _helper = record::stop::Helper::new(&gdb);
+    let (mut gdb, _helper) = record::stop::Helper::spawn(command)?;
     // SAFETY: SIG_IGN runs no code.
     unsafe { libc::signal(libc::SIGINT, libc::SIG_IGN) };
     while !record::stop::is_requested() {

@@ -93,7 +93,7 @@ impl Output {
     }
 }
 
-/// Runs a program with its arguments. After `timeout` it is killed.
+/// Runs a program with its arguments. After `timeout` it is killed, with its children.
 pub fn run(argv: &[String], timeout: Duration) -> io::Result<Finished> {
     run_keeping(argv, timeout, OUTPUT_BYTES_MAX)
 }
@@ -103,7 +103,7 @@ pub fn run_keeping(argv: &[String], timeout: Duration, bytes_max: usize) -> io::
     execute(argv, timeout, bytes_max, &|| false)
 }
 
-/// Like `run`, but kills the program and its children once `is_cancelled` returns true.
+/// Like `run`, but also kills them once `is_cancelled` returns true.
 pub fn run_until(
     argv: &[String],
     timeout: Duration,
@@ -121,13 +121,9 @@ fn execute(
     let [program, arguments @ ..] = argv else {
         return Err(io::Error::new(io::ErrorKind::InvalidInput, "the command is empty"));
     };
-    let mut child = Command::new(program)
-        .args(arguments)
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()?;
-    let helper = crate::stop::Helper::new(&child);
+    let mut command = Command::new(program);
+    command.args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let (mut child, helper) = crate::stop::Helper::spawn(&mut command)?;
     let mut stdout = Output::new(child.stdout.take(), bytes_max);
     let mut stderr = Output::new(child.stderr.take(), OUTPUT_BYTES_MAX);
     let deadline = Instant::now() + timeout;
@@ -136,17 +132,16 @@ fn execute(
             let status = status.code();
             return Ok(Finished { status, stdout: stdout.finish(), stderr: stderr.finish() });
         }
-        if is_cancelled() {
+        let is_late = Instant::now() >= deadline;
+        if is_late || is_cancelled() {
             helper.kill();
             child.kill()?;
             child.wait()?;
-            return Err(io::ErrorKind::Interrupted.into());
-        }
-        if Instant::now() >= deadline {
-            child.kill()?;
-            child.wait()?;
             let reason = format!("it did not end within {timeout:.1?}");
-            return Err(io::Error::new(io::ErrorKind::TimedOut, reason));
+            return Err(match is_late {
+                true => io::Error::new(io::ErrorKind::TimedOut, reason),
+                false => io::ErrorKind::Interrupted.into(),
+            });
         }
         let has_errors = stderr.read(0);
         if stdout.pipe.is_some() {

@@ -36,6 +36,8 @@ static REACTION: AtomicU8 = AtomicU8::new(Reaction::Exit as u8);
 static REQUESTS: AtomicU32 = AtomicU32::new(0);
 static LAST_REQUEST_MS: AtomicU64 = AtomicU64::new(0);
 static IS_BY_USER: AtomicBool = AtomicBool::new(false);
+/// The signal or the code [`ABANDONED`] with which the process must end, once all helpers are registered; else 0.
+static DUE_EXIT: AtomicI32 = AtomicI32::new(0);
 
 /// The effect of a request to stop. The value is the number of the request that ends the process.
 #[derive(Debug, Clone, Copy)]
@@ -157,11 +159,22 @@ fn take_request(signal: i32) {
     }
     if number >= u32::from(REACTION.load(SeqCst)) {
         say("stopping at once\n");
-        helpers::kill_all();
-        exit((number == 1).then_some(signal));
-    }
-    if number == 1 {
+        DUE_EXIT.store(if number == 1 { signal } else { ABANDONED }, SeqCst);
+        exit_if_due();
+    } else if number == 1 {
         say("stopping: the results so far follow; press Ctrl-C again to exit at once\n");
+    }
+}
+
+fn is_exit_due() -> bool {
+    DUE_EXIT.load(SeqCst) != 0
+}
+
+/// Ends the helpers and the process, unless a thread is starting a helper. That thread calls this function again.
+fn exit_if_due() {
+    if is_exit_due() && helpers::are_all_registered() {
+        helpers::kill_all();
+        exit(Some(DUE_EXIT.load(SeqCst)).filter(|due| *due != ABANDONED));
     }
 }
 
