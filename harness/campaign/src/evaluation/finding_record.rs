@@ -52,6 +52,14 @@ pub(super) struct Exposure {
     pub(super) is_in_process: bool,
 }
 
+impl Exposure {
+    /// Whether the failure has occurred in a case with this `definition`. Campaigns before version 0.5.0 have recorded
+    /// only the beginning of a definition.
+    pub(super) fn has_definition(&self, definition: &str) -> bool {
+        self.definitions.iter().any(|it| definition.starts_with(it))
+    }
+}
+
 /// All that is remembered of a finding. Each campaign copies the records of the one before, so they outlive its files.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct FindingRecord {
@@ -72,6 +80,9 @@ pub(crate) struct FindingRecord {
     pub(super) campaigns_since: u64,
     /// The commits before the first sighting, newest first, each with its runs that could have had the failure.
     pub(super) before: Vec<(String, u64)>,
+    /// The last good commit, if runs whose numbers are forgotten have proved it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) proved_good: Option<String>,
 }
 
 impl FindingRecord {
@@ -98,14 +109,14 @@ impl FindingRecord {
             clean += runs;
             self.is_refuted_by(clean)
         });
-        good.map(|(commit, _)| commit)
+        good.map(|(commit, _)| commit).or(self.proved_good.as_ref())
     }
 
     /// Forgets the numbers of runs, because those of an edited case say nothing about its present form. A commit that
     /// they have proved good stays so.
     pub(super) fn forget_rate(&mut self) {
-        self.before =
-            Vec::from_iter(self.last_good().map(|commit| (commit.clone(), u32::MAX.into())));
+        self.proved_good = self.last_good().cloned();
+        self.before.clear();
         self.has_gaps |= self.clean_runs > 0;
         (self.failed, self.runs, self.clean_runs) = (0, 0, 0);
     }

@@ -235,6 +235,7 @@ impl<'a> Compared<'a> {
             clean_runs: 0,
             campaigns_since: 0,
             before: Vec::new(),
+            proved_good: None,
         };
         self.widen(&mut record.exposure, finding);
         // The commit with the failure is not good, however many of its runs have passed.
@@ -287,8 +288,8 @@ impl<'a> Compared<'a> {
         let further =
             |it: &Compared<'_>| it.clean_runs(&record.exposure).saturating_sub(it.clean_runs(&old));
         let further: u64 = earlier[..since].iter().map(further).sum();
-        let is_kept = |own: &String| old.definitions.iter().any(|it| own.starts_with(it));
-        let is_edited = |case: &String| self.definitions.get(case).is_some_and(|it| !is_kept(it));
+        let is_edited =
+            |case: &String| self.definitions.get(case).is_some_and(|it| !old.has_definition(it));
         if !old.definitions.is_empty() && old.cases.iter().all(is_edited) {
             record.exposure.definitions.retain(|it| !old.definitions.contains(it));
             record.forget_rate();
@@ -340,7 +341,7 @@ impl<'a> Compared<'a> {
         }
         let could_show = |(case, counts): &(&String, &CaseCounts)| {
             let had = FaultsAndSettings { faults: counts.faults.clone(), ..Default::default() };
-            let is_same = |own: &String| exposure.definitions.iter().any(|it| own.starts_with(it));
+            let is_same = |own: &String| exposure.has_definition(own);
             let is_known_case =
                 exposure.cases.contains(*case) && self.definitions.get(*case).is_none_or(is_same);
             (exposure.cases.is_empty() || is_known_case)

@@ -11,7 +11,7 @@ use serde::Deserialize;
 use systems::seed::stream_seed;
 use toml::Value;
 
-use super::record::CaseRecord;
+use super::record::{CaseRecord, is_defining};
 
 /// A suite file that is part of the program.
 pub struct BuiltInSuite {
@@ -105,15 +105,15 @@ impl Case {
 
 /// Changes with what a run tests, but not with comments, the places of files, or the tested program.
 fn digest(spec: &RunSpec) -> Result<String, BadUsage> {
-    const LEFT_OUT: [&str; 7] =
-        ["adapter", "scenario", "programs", "search_path", "upgrade_to", "bug", "out"];
     let scenario = spec.scenario.as_deref().map(Scenario::read).transpose();
     let steps = scenario.map_err(|error| BadUsage(error.to_string()))?.map(|it| it.steps);
     // Defaults are left out, so that a new option of Breakwater changes no digest.
     let (options, defaults) = (spec.recorded(), RunSpec::default().recorded());
-    let options = options.as_object().into_iter().flatten().filter(|(name, value)| {
-        !LEFT_OUT.contains(&name.as_str()) && defaults.get(name) != Some(value)
-    });
+    let options = options
+        .as_object()
+        .into_iter()
+        .flatten()
+        .filter(|(name, value)| is_defining(name) && defaults.get(name) != Some(value));
     let text = serde_json::json!([Vec::from_iter(options), steps]).to_string();
     Ok(format!("{:016x}", stream_seed(0, &text)))
 }

@@ -107,12 +107,7 @@ impl Record {
 
     fn definitions(&self) -> Definitions {
         let of_case = |case: &CaseRecord| {
-            // These change the tested program, not the test.
-            let of_program = ["--bug=", "--programs=", "--search-path=", "--upgrade-to="];
-            let arguments = case
-                .portable_arguments()
-                .filter(|it| !of_program.iter().any(|name| it.starts_with(name)));
-            let text = format!("{} {:?}", case.id, Vec::from_iter(arguments));
+            let text = format!("{} {:?}", case.id, Vec::from_iter(case.defining_arguments()));
             (case.id.clone(), format!("{:016x}{}", stream_seed(0, &text), case.digest))
         };
         self.cases.iter().map(of_case).collect()

@@ -43,11 +43,30 @@ pub(crate) struct CaseRecord {
     pub digest: String,
 }
 
+/// The options that say where files are.
+const PLACES: [&str; 3] = ["adapter", "scenario", "out"];
+/// The options that change the tested program.
+const OF_PROGRAM: [&str; 4] = ["bug", "programs", "search-path", "upgrade-to"];
+
+/// Whether this field of a run's recorded options helps to define the test.
+pub(super) fn is_defining(field: &str) -> bool {
+    !PLACES.iter().chain(&OF_PROGRAM).any(|name| *name == field.replace('_', "-"))
+}
+
+fn sets_any(argument: &str, options: &[&str]) -> bool {
+    let setting = argument.strip_prefix("--").and_then(|it| it.split_once('='));
+    setting.is_some_and(|(name, _)| options.contains(&name))
+}
+
 impl CaseRecord {
-    /// The arguments without those that only say where the adapter file and the scenarios are.
+    /// The arguments without those that only say where files are.
     pub(super) fn portable_arguments(&self) -> impl Iterator<Item = &String> {
-        let is_place = |it: &str| it.starts_with("--adapter=") || it.starts_with("--scenario=");
-        self.arguments.iter().filter(move |it| !is_place(it))
+        self.arguments.iter().filter(|it| !sets_any(it, &PLACES))
+    }
+
+    /// The arguments that define the test.
+    pub(super) fn defining_arguments(&self) -> impl Iterator<Item = &String> {
+        self.portable_arguments().filter(|it| !sets_any(it, &OF_PROGRAM))
     }
 
     pub(crate) fn new(
