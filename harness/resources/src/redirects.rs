@@ -7,7 +7,7 @@ use std::io::{self, Read, Seek, SeekFrom};
 use std::os::fd::BorrowedFd;
 use std::os::unix::fs::MetadataExt;
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Duration, Instant, SystemTime};
 
 use nix::fcntl::{AtFlags, OFlag, openat};
 use nix::libc::{O_APPEND, S_IFMT, S_IFREG};
@@ -20,6 +20,8 @@ use crate::seen_part::SeenPart;
 const OUTPUTS: [i32; 2] = [1, 2];
 /// Maximum number of files that are followed. Each takes a descriptor.
 const FILES_MAX: usize = 64;
+/// Longest wait for the next tick of the clock of files, which may have been set back.
+const TICK_MAX: Duration = Duration::from_secs(1);
 
 /// The followed files of all nodes.
 #[derive(Debug)]
@@ -38,15 +40,15 @@ fn id_of(file: &Metadata) -> FileId {
     (file.dev(), file.ino(), file.created().ok())
 }
 
+/// The clock with which the kernel stamps files. It moves in ticks, and so is behind the exact one.
+fn time_of_files() -> SystemTime {
+    let now = ClockId::CLOCK_REALTIME_COARSE.now().expect("Linux has this clock");
+    SystemTime::UNIX_EPOCH + now.into()
+}
+
 impl Default for Redirects {
     fn default() -> Redirects {
-        // The kernel stamps files with this clock, which is up to a tick behind the exact one.
-        let now = ClockId::CLOCK_REALTIME_COARSE.now().expect("Linux has this clock");
-        Redirects {
-            files: BTreeMap::new(),
-            began: SystemTime::UNIX_EPOCH + now.into(),
-            first_starts: BTreeMap::new(),
-        }
+        Redirects { files: BTreeMap::new(), began: time_of_files(), first_starts: BTreeMap::new() }
     }
 }
 
@@ -83,10 +85,11 @@ impl Redirects {
     /// created the file, such as the copy of a mounted folder with old logs.
     pub fn note_start(&mut self, node: u16) {
         self.first_starts.entry(node).or_insert_with(|| {
-            let now = SystemTime::now();
-            // The node's own files must get a later time, and the clock of files moves in ticks.
-            let tick = ClockId::CLOCK_REALTIME_COARSE.res().expect("Linux has this clock");
-            std::thread::sleep(tick.into());
+            let (now, deadline) = (SystemTime::now(), Instant::now() + TICK_MAX);
+            // The node's own files must get a later time.
+            while time_of_files() < now && Instant::now() < deadline {
+                std::thread::sleep(Duration::from_millis(1));
+            }
             now
         });
     }
