@@ -25,6 +25,7 @@ pub(crate) fn tests() -> Vec<Test> {
         simulated("the_loss_of_an_old_key_is_seen", the_loss_of_an_old_key),
         simulated("no_write_hides_the_loss_of_the_last_restart", no_write_hides_the_loss),
         simulated("a_final_read_that_fails_is_no_recovery", a_final_read_that_fails),
+        simulated("a_custom_workload_must_delete_a_key_that_exists", a_refused_delete),
         Test::quick(
             "exit_codes::a_client_that_crashes_is_unknown",
             &[Python, Simulation],
@@ -97,6 +98,19 @@ fn violation_of_the_test_run() {
     let scenario = text(&dir.path().join(scenario.expect("it can be repeated").1));
     assert!(scenario.contains("world = \"sealed\""), "{scenario}");
     assert!(!ended.stderr.contains("all runs are real"), "{}", ended.stderr);
+}
+
+fn a_refused_delete() {
+    let workload = r#"workload.own = { model = "kv", operations = [
+        { f = "write", value = { unique = true } }, { f = "delete" }, { f = "read" }] }"#;
+    for (switch, code, said) in [("correct", 0, "Linearizable"), ("keeps-keys", 1, "no such key")] {
+        let dir = folder_with(switch);
+        let adapter = dir.path().join("mine.toml");
+        let without_list = text(&adapter).replace(r#"workloads = ["register"]"#, "");
+        fs::write(&adapter, without_list + workload).expect("it is ours");
+        let options = "--workload=own --world=simulated --faults=none --seed=1 --time-limit=6s";
+        expect(&dir, code, &format!("{RUN} {options}"), said);
+    }
 }
 
 fn a_node_that_spins() {

@@ -140,6 +140,10 @@ def answer(
         return {"type": "ok", "value": None if forgets else registers.get(key)}
     if function == "cas" and (switch == "no-cas" or registers.get(key) != value[0]):
         return {"type": "fail", "error": "another value"}
+    if function == "delete" and (
+        registers.get(key) is None or (switch == "keeps-keys" and next(READS) > 10)
+    ):
+        return {"type": "fail", "error": "no such key", "served": True}
     if switch == "false-disk-panic" and next(READS) == 20:
         panic("No space left on device (os error 28)")
     if switch == "panics-if-armed" and not registers and (HERE / "armed").exists():

@@ -242,7 +242,7 @@ async fn large_writes_are_refused_by_their_bytes_and_small_requests_are_not() {
         let mut client = Client::new(vec![cluster.address(leader)], options);
         let value = value.clone();
         puts.spawn(async move {
-            // On a busy machine, the client's ping may time out behind the uploads, which ends its connection.
+            // On a busy machine, a connection may be lost before the refusal arrives.
             let deadline = tokio::time::Instant::now() + DEADLINE;
             loop {
                 let error = client.put(number.to_string(), value.clone()).await.unwrap_err();

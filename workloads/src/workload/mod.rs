@@ -29,6 +29,8 @@ mod wr;
 #[cfg(test)]
 mod tests;
 
+use std::time::Duration;
+
 pub use append::APPEND;
 pub use bank::BANK;
 pub(crate) use cas_register::CAS_REGISTER;
@@ -177,6 +179,19 @@ impl Workload {
     /// The operations that the seed of a run turns on or off, unless its options name them.
     pub fn optional_operations(&self) -> &'static [crate::generator::OptionalOperation] {
         if self.name == REVISIONS.name { crate::generator::revisions::OPTIONAL } else { &[] }
+    }
+
+    /// The shortest timeout of its operations. Clients wait on purpose for a lock or in a watch, for up to half a second,
+    /// so with a shorter timeout a healthy system would seem to fail.
+    pub fn shortest_timeout(&self) -> Duration {
+        match self.interface {
+            // The watches of `revisions` stay open between its operations.
+            Interface::Watch if self.name == REVISIONS.name => Duration::ZERO,
+            Interface::Watch | Interface::Lock | Interface::LockSet | Interface::Lease => {
+                Duration::from_secs(1)
+            }
+            _ => Duration::ZERO,
+        }
     }
 
     /// Whether it is one of [`crate::registry::WORKLOADS`], and not defined by an adapter file or a program.

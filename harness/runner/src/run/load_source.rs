@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use check::promise;
+use check::promise::{self, Part};
 use nemesis::fault::{FaultKind, Requirement};
 use report::checklist::RunTraits;
 use systems::Adapter;
@@ -19,10 +19,6 @@ const WORKERS_OF_A_NODE: usize = 6;
 /// Without commands, an operation waits for an assertion. The next one must follow at once, or a short
 /// fault between the two would count as untested.
 const OBSERVER_RATE: f64 = 100.0;
-/// The workloads whose clients wait on purpose, for up to half a second, and their shortest operation timeout. With a
-/// shorter one, a healthy system would seem to fail those operations.
-const WAITING_WORKLOADS: [&str; 4] = ["watch", "lock", "lock-set", "lease"];
-const WAITING_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
 /// The source of the load of the system with this adapter file.
 pub fn of(adapter_file: &Adapter) -> &'static dyn LoadSource {
@@ -50,7 +46,7 @@ pub trait LoadSource: Sync {
     ) -> Option<&'static str>;
 
     /// The time after which the harness gives an operation up. `None` if each operation has a limit of its own.
-    fn operation_timeout(&self, spec: &RunSpec) -> Option<Duration>;
+    fn operation_timeout(&self, spec: &RunSpec, parts: &[Part]) -> Option<Duration>;
 
     /// The time that operations may need before and after the load.
     fn time_beside_load(&self, adapter_file: &Adapter) -> Duration;
@@ -106,10 +102,9 @@ impl LoadSource for Clients {
         }
     }
 
-    fn operation_timeout(&self, spec: &RunSpec) -> Option<Duration> {
-        let waits = spec.workload.split('+').any(|it| WAITING_WORKLOADS.contains(&it));
-        let least = if waits { WAITING_TIMEOUT_MIN } else { Duration::ZERO };
-        Some(spec.operation_timeout.max(least))
+    fn operation_timeout(&self, spec: &RunSpec, parts: &[Part]) -> Option<Duration> {
+        let least = parts.iter().map(|part| part.workload.shortest_timeout());
+        Some(least.fold(spec.operation_timeout, Duration::max))
     }
 
     fn time_beside_load(&self, _: &Adapter) -> Duration {
@@ -191,7 +186,7 @@ impl LoadSource for TestCommands {
     }
 
     /// Its client ends a command.
-    fn operation_timeout(&self, _: &RunSpec) -> Option<Duration> {
+    fn operation_timeout(&self, _: &RunSpec, _: &[Part]) -> Option<Duration> {
         None
     }
 

@@ -31,7 +31,7 @@ use workloads::history::{Event, EventKind};
 pub(in crate::run) use self::calm::AFTERMATH_MIN;
 use self::calm::Calm;
 use self::errors::{Errors, error_of};
-pub(in crate::run) use self::refusals::Meaning;
+pub(in crate::run) use self::refusals::{Meaning, Removed};
 use crate::failure::{Failure, Signature, identity_of};
 use crate::node_journal::NodeEvent;
 
@@ -69,7 +69,8 @@ pub(in crate::run) struct Input<'a> {
     pub(in crate::run) facts: &'a RunFacts,
     pub(in crate::run) journal: &'a [NodeEvent],
     pub(in crate::run) is_simulated: bool,
-    pub(in crate::run) meaning: Meaning,
+    /// The meaning of an invocation, by its workload.
+    pub(in crate::run) meaning: &'a dyn Fn(&Event) -> Meaning,
     /// Whether nodes that do not lead may refuse whole kinds of request.
     pub(in crate::run) has_standbys: bool,
     /// Whether an invocation only reads.

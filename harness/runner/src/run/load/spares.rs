@@ -93,7 +93,7 @@ impl Spares {
         let open_on_demand = spec.world == World::Sealed && !has_cheap_clients;
         has_spares.then(|| Spares {
             open_on_demand,
-            ..Spares::new(scaled(CHEAP_READS), writes, spec.operation_timeout)
+            ..Spares::new(scaled(CHEAP_READS), writes, run.operation_time_limits().running)
         })
     }
 

@@ -1,5 +1,6 @@
 //! The last phase of a run: the checks that need its running nodes, and the breaking of a negative control.
 
+use check::promise::Part;
 use nemesis::record::FaultRecord;
 use report::checklist::{CLIENTS, CLUSTER, ENDS, REPLICAS, SERVING, TERMS};
 use report::results::RunFacts;
@@ -107,20 +108,26 @@ fn check_serving(
     facts: &RunFacts,
 ) -> Check {
     let adapter_file = options.adapter_file();
-    let effects =
-        Vec::from_iter(options.parts.iter().map(|part| adapter_file.effects(part.workload.name)));
-    let is_read = &|it: &Event| effects.iter().any(|effects| effects.only_reads(&it.f, &it.value));
-    let is_declared = &|error: &str| adapter_file.expects_error(error);
-    let (journal, is_simulated) = (&cluster.events(), options.spec.is_simulated());
-    let has_registers = matches!(&options.parts[..], [only] if only.workload.name == "register"
-        && only.promise.read_mode == systems::ReadMode::Linearizable
-        && only.promise.property.is_none_or(|it| it == "linearizable"));
-    let meaning = serving::Meaning {
-        is_built_in: options.parts.iter().all(|part| part.workload.is_built_in()),
-        has_registers,
+    let meaning_of = |part: &Part| serving::Meaning {
+        workload: part.workload.name,
+        is_built_in: part.workload.is_built_in(),
+        has_registers: part.workload.name == "register"
+            && part.expectations().iter().any(|it| it.property == "linearizable"),
+        removed: part.expectations().iter().find_map(serving::Removed::of),
         // A running cluster has the balances of earlier runs.
         opening_balance: if adapter_file.external.is_some() { 0 } else { FIRST_BALANCE },
     };
+    let of_part = |part: &Part| (meaning_of(part), adapter_file.effects(part.workload.name));
+    let parts = Vec::from_iter(options.parts.iter().map(of_part));
+    let part_of = |event: &Event| {
+        let position =
+            options.parts.iter().position(|it| it.clients.contains_process(event.process));
+        &parts[position.unwrap_or(0)]
+    };
+    let meaning = &|it: &Event| part_of(it).0;
+    let is_read = &|it: &Event| part_of(it).1.only_reads(&it.f, &it.value);
+    let is_declared = &|error: &str| adapter_file.expects_error(error);
+    let (journal, is_simulated) = (&cluster.events(), options.spec.is_simulated());
     serving::check(&serving::Input {
         events,
         faults,

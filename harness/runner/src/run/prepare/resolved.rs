@@ -331,7 +331,7 @@ impl ResolvedRun {
 
     /// Time limits of operations. The wall-clock limit is longer if clients may be paused.
     pub fn operation_time_limits(&self) -> Limits {
-        let timeout = self.load_source().operation_timeout(&self.spec);
+        let timeout = self.load_source().operation_timeout(&self.spec, &self.parts);
         let running = timeout.unwrap_or_else(|| self.longest_load() + self.time_of_services());
         if self.has_requirement(Requirement::Clients) {
             Limits { running, total: running + self.spec.time_limit }

@@ -26,14 +26,11 @@ pub(super) async fn apply(
             Ok(map([("lease-ms", Value::from(ttl)), ("lease", Value::from(lease))]))
         }
         ("release", Some(lease)) => {
-            connection.kv.revoke_lease(lease).await.map_err(|error| {
-                match error.failure().kind {
-                    Some(ErrorKind::LeaseNotFound) if !error.is_indefinite() => {
-                        Failure::Refused(refusal::LEASE_ENDED)
-                    }
-                    _ => error.into(),
-                }
-            })?;
+            connection
+                .kv
+                .revoke_lease(lease)
+                .await
+                .map_err(|error| if error.is_indefinite() { error.into() } else { ended(error) })?;
             Ok(invocation.value.clone())
         }
         _ => Err(Failure::unknown(invocation)),

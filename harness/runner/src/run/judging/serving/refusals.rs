@@ -7,20 +7,46 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use record::refusal;
 use report::operations::TimedOperation;
+use workloads::history::effect::{Dependence, Effect, well_known_effect};
 use workloads::history::{Event, EventKind, Value};
+use workloads::workload::Expectation;
 
 use super::calm::Calm;
 use super::{Input, SLOW, error_of, is_prompt};
 
-/// What the meaning of a run's operations tells about their refusals.
-#[derive(Clone, Copy, Default)]
+/// What the meaning of a workload's operations tells about their refusals.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::run) struct Meaning {
-    /// The operations are those of built-in workloads. A custom `acquire` may have any condition.
+    pub(in crate::run) workload: &'static str,
+    /// The workload is built in. A custom `acquire` may have any condition.
     pub(in crate::run) is_built_in: bool,
     /// The operations are those of linearizable registers.
     pub(in crate::run) has_registers: bool,
+    /// What a removal takes away. `None` if only the user's model knows.
+    pub(in crate::run) removed: Option<Removed>,
     /// The least opening balance of an account.
     pub(in crate::run) opening_balance: i64,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::run) enum Removed {
+    /// The value of the operation's key.
+    Key,
+    /// The element that the operation's value names.
+    Element,
+}
+
+impl Removed {
+    /// The removals of a history that must have this property.
+    pub(in crate::run) fn of(expected: &Expectation) -> Option<Removed> {
+        match (expected.model, expected.property) {
+            ("kv" | "kv-append" | "register" | "cas-register", "linearizable") => {
+                Some(Removed::Key)
+            }
+            ("set", "linearizable") | ("watch", _) => Some(Removed::Element),
+            _ => None,
+        }
+    }
 }
 
 /// The calm period of each operation that has one, by the index of its invocation.
@@ -32,21 +58,29 @@ pub(super) fn without_reason(
     all: &[TimedOperation<'_>],
     calm: &[Calm<'_>],
 ) -> BTreeSet<u64> {
-    let Meaning { is_built_in, has_registers, opening_balance } = input.meaning;
     let periods = calm.iter().map(|it| (it.operation.invocation.index, it.period)).collect();
-    let of = |functions: &[&str]| {
-        let is_wanted = |it: &&TimedOperation<'_>| functions.contains(&it.invocation.f.as_str());
-        Vec::from_iter(all.iter().filter(is_wanted).filter(|_| is_built_in))
-    };
-    let mut found =
-        BTreeSet::from_iter(without_rival(&of(&["txn", "transfer", "read"]), opening_balance));
-    for lock in by_key(&of(&["acquire", "use", "release"])) {
-        found.extend(of_lock(&lock, &periods));
+    let mut by_workload = BTreeMap::<_, Vec<_>>::new();
+    all.iter()
+        .for_each(|it| by_workload.entry((input.meaning)(it.invocation)).or_default().push(it));
+    let mut found = BTreeSet::new();
+    for (meaning, all) in by_workload {
+        let of = |functions: &[&str]| {
+            let is_wanted =
+                |it: &&TimedOperation<'_>| functions.contains(&it.invocation.f.as_str());
+            Vec::from_iter(all.iter().copied().filter(is_wanted).filter(|_| meaning.is_built_in))
+        };
+        found.extend(without_rival(&of(&["txn", "transfer", "read"]), meaning.opening_balance));
+        for lock in by_key(&of(&["acquire", "use", "release"])) {
+            found.extend(of_lock(&lock, &periods));
+        }
+        for register in by_key(&of(&["write", "cas"])).filter(|_| meaning.has_registers) {
+            found.extend(with_expected_value(&register, &periods));
+        }
+        if let Some(removed) = meaning.removed {
+            let changes = all.iter().copied().filter(|it| !(input.is_read)(it.invocation));
+            found.extend(of_existing(&Vec::from_iter(changes), removed, &periods));
+        }
     }
-    for register in by_key(&of(&["write", "cas"])).filter(|_| has_registers) {
-        found.extend(with_expected_value(&register, &periods));
-    }
-    found.extend(of_existing_keys(&of(&["write", "put", "delete"]), &periods));
     found
 }
 
@@ -71,24 +105,23 @@ pub(super) fn overlapping(operations: &[&TimedOperation<'_>]) -> BTreeSet<u64> {
     operations.iter().enumerate().filter_map(overlaps).collect()
 }
 
-/// The refused `changes` of one register that expected the value which it certainly had, because that was written in the
-/// same calm period.
-fn with_expected_value(changes: &[&TimedOperation<'_>], periods: &Periods) -> Vec<u64> {
+/// The refused `changes` of one object, each with the success that certainly was the object's latest change. Both ran
+/// alone, and in the same calm period.
+fn after_successes<'a>(
+    changes: &[&'a TimedOperation<'a>],
+    periods: &Periods,
+) -> Vec<(&'a TimedOperation<'a>, &'a TimedOperation<'a>)> {
     let overlapping = overlapping(changes);
-    let (mut known, mut found) = (None, Vec::new());
-    for change in changes {
-        let Event { index, value, .. } = change.invocation;
+    let (mut latest, mut found) = (None, Vec::new());
+    for &change in changes {
+        let index = &change.invocation.index;
         let period = periods.get(index).filter(|_| !overlapping.contains(index));
-        let (expected, written) = match value.as_list() {
-            Some([expected, written]) => (Some(expected), written),
-            _ => (None, value),
-        };
         match change.outcome() {
-            EventKind::Ok => known = period.zip(Some(written)),
-            EventKind::Fail if known.is_some() && known == period.zip(expected) => {
-                found.push(*index)
+            EventKind::Ok => latest = period.zip(Some(change)),
+            EventKind::Fail => {
+                let success = latest.filter(|(since, _)| Some(*since) == period);
+                found.extend(success.map(|(_, success)| (change, success)));
             }
-            EventKind::Fail => {}
             // This change may take effect at any later time.
             _ => break,
         }
@@ -96,41 +129,46 @@ fn with_expected_value(changes: &[&TimedOperation<'_>], periods: &Periods) -> Ve
     found
 }
 
-/// The refused deletes among `changes` whose node must have known that their key exists: the key was written in the
-/// same calm period, through that node or long before.
-fn of_existing_keys(changes: &[&TimedOperation<'_>], periods: &Periods) -> Vec<u64> {
-    let mut by_key = BTreeMap::<_, Vec<_>>::new();
+/// The value that a `cas` expects, and the value that a change writes.
+fn expected_and_written<'a>(change: &TimedOperation<'a>) -> (Option<&'a Value>, &'a Value) {
+    let value = &change.invocation.value;
+    match value.as_list() {
+        Some([expected, written]) => (Some(expected), written),
+        _ => (None, value),
+    }
+}
+
+/// The refused `changes` of one register that expected the value which it certainly had.
+fn with_expected_value(changes: &[&TimedOperation<'_>], periods: &Periods) -> Vec<u64> {
+    let mut found = after_successes(changes, periods);
+    found.retain(|(refused, success)| {
+        expected_and_written(refused).0 == Some(expected_and_written(success).1)
+    });
+    found.into_iter().map(|(refused, _)| refused.invocation.index).collect()
+}
+
+/// The refused removals among `changes` whose node must have known that there was something to remove.
+fn of_existing(changes: &[&TimedOperation<'_>], removed: Removed, periods: &Periods) -> Vec<u64> {
+    let mut by_object = BTreeMap::<_, Vec<_>>::new();
     for change in changes {
-        // The workloads with watches name the key in the value.
         let Event { f, key, value, .. } = change.invocation;
-        let name = value[0].as_str().or(value.as_str()).filter(|_| f != "write");
-        by_key.entry((key, name)).or_default().push(*change);
+        // The workloads with watches write `[name, value]`.
+        let is_pair = ["put", "read-put"].contains(&f.as_str()) && value[0].as_str().is_some();
+        let element = if is_pair { &value[0] } else { value };
+        let object = (key, (removed == Removed::Element).then_some(element));
+        by_object.entry(object).or_default().push(*change);
     }
-    let mut found = Vec::new();
-    for changes in by_key.into_values() {
-        let (overlapping, mut written) = (overlapping(&changes), None::<&TimedOperation<'_>>);
-        let period = |it: &TimedOperation<'_>| {
-            periods
-                .get(&it.invocation.index)
-                .filter(|_| !overlapping.contains(&it.invocation.index))
-        };
-        for change in changes {
-            let is_known = |write: &TimedOperation<'_>| {
-                period(write).is_some_and(|it| Some(it) == period(change))
-                    && has_heard_of(change, write)
-            };
-            match (change.outcome(), change.invocation.f == "delete") {
-                (EventKind::Ok, is_delete) => written = (!is_delete).then_some(change),
-                (EventKind::Fail, true) if written.is_some_and(is_known) => {
-                    found.push(change.invocation.index)
-                }
-                (EventKind::Fail, _) => {}
-                // This change may take effect at any later time.
-                _ => break,
-            }
-        }
-    }
-    found
+    let has = |it: &TimedOperation<'_>, effect| {
+        well_known_effect(&it.invocation.f) == Some((effect, Dependence::None))
+    };
+    let found = by_object.values().flat_map(|changes| after_successes(changes, periods));
+    let found = found.filter(|(refused, success)| {
+        has(refused, Effect::Removal)
+            && has(success, Effect::Write)
+            && !success.invocation.value.is_null()
+            && has_heard_of(refused, success)
+    });
+    found.map(|(refused, _)| refused.invocation.index).collect()
 }
 
 /// Whether the node of `operation` must have known the `earlier` one: that node had acknowledged it, or it was old.

@@ -69,7 +69,29 @@ fn a_delete_is_refused_for_a_reason_unless_its_key_exists() {
         r#"940 3 n2 info delete "a""#,
         r#"950 2 n2 fail delete "a""#,
     ];
-    assert_eq!(found(&lines, of_existing_keys), [30, 900]);
+    assert_eq!(found(&lines, |all, calm| of_existing(all, Removed::Element, calm)), [30, 900]);
+}
+
+#[test]
+fn the_model_tells_what_a_removal_takes_away() {
+    let lines = [
+        "10 1 n1 ok add 1",
+        "20 1 n1 fail remove 2",
+        "30 1 n1 fail remove 1",
+        "40 1 n1 ok discard 1",
+        "50 1 n1 fail remove 1",
+    ];
+    assert_eq!(found(&lines, |all, calm| of_existing(all, Removed::Element, calm)), [30]);
+    let lines = [
+        "10 1 n1 ok write 1",
+        "20 1 n1 fail delete",
+        "30 1 n1 ok cas [1,null]",
+        "40 1 n1 fail delete",
+        "50 1 n1 ok write 2",
+        "60 1 n1 fail cas [1,3]",
+        "70 1 n1 fail delete",
+    ];
+    assert_eq!(found(&lines, |all, calm| of_existing(all, Removed::Key, calm)), [20, 70]);
 }
 
 #[test]
