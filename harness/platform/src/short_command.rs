@@ -129,6 +129,9 @@ fn execute(
     let deadline = Instant::now() + timeout;
     loop {
         if let Some(status) = child.try_wait()? {
+            if !status.success() && crate::stop::is_by_user() {
+                helper.kill_orphans();
+            }
             let status = status.code();
             return Ok(Finished { status, stdout: stdout.finish(), stderr: stderr.finish() });
         }

@@ -92,6 +92,8 @@ pub fn main() -> i32 {
         // Only the harness inside a simulation gets a file. Its signals come from the tracer.
         if file.is_empty() {
             stop::listen();
+        } else {
+            stop::note_simulation();
         }
         return guarded(|| run_from_json(out, file.first()));
     }

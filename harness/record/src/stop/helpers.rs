@@ -1,27 +1,45 @@
 //! The programs that a command waits for, which must not outlive it when a signal ends it.
 //!
-//! A parent-death signal would miss the children of a script, and would add system calls to simulated runs.
+//! A parent-death signal would miss the children of a script, and would add system calls to simulated runs. In a
+//! process group of its own, a program such as `ssh` or `sudo` could not ask for a password.
 
-use std::io::{self, Write};
+use std::io;
+use std::os::fd::{AsRawFd, RawFd};
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::atomic::Ordering::SeqCst;
-use std::sync::atomic::{AtomicI32, AtomicU32};
-use std::time::Duration;
+use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU32, AtomicU64};
 
-/// The pids of the helpers; 0 marks a free slot. Only a run has more at a time, and its processes end with its
-/// namespaces.
-static HELPERS: [AtomicI32; 64] = [const { AtomicI32::new(0) }; 64];
+use super::processes;
+
+/// The place of one helper. 0 stands for no process, and for no pipe.
+#[derive(Debug)]
+struct Slot {
+    pid: AtomicI32,
+    /// The inodes of the pipes of its stdout and stderr.
+    pipes: [AtomicU64; 2],
+}
+
+/// Only a run has more helpers at a time, and its processes end with its namespaces.
+static HELPERS: [Slot; 64] =
+    [const { Slot { pid: AtomicI32::new(0), pipes: [const { AtomicU64::new(0) }; 2] } }; 64];
 /// The number of threads that are starting a helper, and have not registered it yet.
 static STARTING: AtomicU32 = AtomicU32::new(0);
-/// Maximum number of generations below a helper that are killed.
-const DEPTH_MAX: u8 = 8;
-/// Longest wait for a process to stop, in milliseconds.
-const STOP_WAIT_MS: u32 = 2_000;
+static IS_SIMULATED: AtomicBool = AtomicBool::new(false);
+
+/// Notes that this process is part of a simulation, whose /proc does not show when a process has stopped. A helper is
+/// then killed without its descendants, which end with the simulation.
+pub fn note_simulation() {
+    IS_SIMULATED.store(true, SeqCst);
+}
+
+fn can_find_descendants() -> bool {
+    !IS_SIMULATED.load(SeqCst) && processes::are_of_own_namespace()
+}
 
 /// While this value lives, a signal that ends this process kills a child and its descendants.
 #[derive(Debug)]
 #[must_use]
-pub struct Helper(Option<&'static AtomicI32>);
+pub struct Helper(Option<&'static Slot>);
 
 impl Helper {
     /// Starts a helper. A signal that arrives before its pid is known ends this process only afterwards.
@@ -39,18 +57,62 @@ impl Helper {
 
     fn register(child: &Child) -> Helper {
         let pid = child.id().cast_signed();
-        Helper(HELPERS.iter().find(|slot| slot.compare_exchange(0, pid, SeqCst, SeqCst).is_ok()))
+        let slot =
+            HELPERS.iter().find(|it| it.pid.compare_exchange(0, pid, SeqCst, SeqCst).is_ok());
+        let outputs: [Option<RawFd>; 2] = [
+            child.stdout.as_ref().map(AsRawFd::as_raw_fd),
+            child.stderr.as_ref().map(AsRawFd::as_raw_fd),
+        ];
+        let pipes =
+            slot.filter(|_| !IS_SIMULATED.load(SeqCst)).into_iter().flat_map(|it| &it.pipes);
+        for (pipe, output) in pipes.zip(outputs) {
+            pipe.store(output.and_then(|it| processes::pipe_of("self", it)).unwrap_or(0), SeqCst);
+        }
+        Helper(slot)
     }
 
-    /// Kills the child and its descendants.
+    /// Kills the child, which must not have been waited for, and its descendants.
     pub fn kill(&self) {
-        kill_each(self.0.into_iter());
+        self.0.inspect(|slot| slot.kill());
+    }
+
+    /// Kills the descendants of a child that has ended.
+    pub fn kill_orphans(&self) {
+        self.0.filter(|_| can_find_descendants()).inspect(|slot| slot.kill_orphans());
     }
 }
 
 impl Drop for Helper {
     fn drop(&mut self) {
-        self.0.inspect(|slot| slot.store(0, SeqCst));
+        if let Some(slot) = self.0 {
+            slot.pipes.iter().for_each(|pipe| pipe.store(0, SeqCst));
+            slot.pid.store(0, SeqCst);
+        }
+    }
+}
+
+impl Slot {
+    fn kill(&self) {
+        match self.pid.load(SeqCst) {
+            0 => {}
+            pid if can_find_descendants() => {
+                processes::kill_tree(pid);
+                self.kill_orphans();
+            }
+            pid => processes::signal(pid, libc::SIGKILL),
+        }
+    }
+
+    /// Kills the processes that write to the helper's output. They may have another parent: Ctrl-C ends a script, but
+    /// not its background jobs. A daemon has another output.
+    fn kill_orphans(&self) {
+        let pipes = self.pipes.each_ref().map(|pipe| Some(pipe.load(SeqCst)));
+        processes::for_each(|pid| {
+            let mut outputs = [libc::STDOUT_FILENO, libc::STDERR_FILENO].into_iter();
+            if outputs.any(|output| pipes.contains(&processes::pipe_of(pid, output))) {
+                processes::kill_tree(pid);
+            }
+        });
     }
 }
 
@@ -67,64 +129,7 @@ pub(super) fn are_all_registered() -> bool {
 
 /// Kills all helpers. Async-signal-safe.
 pub(super) fn kill_all() {
-    kill_each(HELPERS.iter());
-}
-
-fn kill_each<'a>(slots: impl Iterator<Item = &'a AtomicI32>) {
-    // The numbers in the /proc of another pid namespace would stand for other processes here.
-    let own = std::process::id().cast_signed();
-    let has_own_proc = read_proc(format_args!("self/task/{own}/children"), &mut [0; 1]).is_some();
-    for pid in slots.map(|slot| slot.load(SeqCst)).filter(|pid| *pid > 0) {
-        kill_tree(pid, if has_own_proc { DEPTH_MAX } else { 0 });
-    }
-}
-
-fn kill_tree(pid: i32, depth: u8) {
-    let mut buffer = [0; 512];
-    if depth > 0 {
-        halt(pid);
-    }
-    // The children get another parent when the process ends, so they are listed first. Being stopped, it starts no more.
-    let children =
-        (depth > 0).then(|| read_proc(format_args!("{pid}/task/{pid}/children"), &mut buffer));
-    // SAFETY: passes numbers only.
-    unsafe { libc::kill(pid, libc::SIGKILL) };
-    // A space follows each number, unless the end of the buffer has cut the number short.
-    let children = str::from_utf8(children.flatten().unwrap_or_default());
-    let numbers = children.unwrap_or_default().split_inclusive(' ');
-    for child in numbers.filter_map(|number| number.strip_suffix(' ')?.parse().ok()) {
-        kill_tree(child, depth - 1);
-    }
-}
-
-/// Stops a process, and waits until it has stopped or ended, because it first completes a fork that it has begun.
-fn halt(pid: i32) {
-    // SAFETY: passes numbers only.
-    unsafe { libc::kill(pid, libc::SIGSTOP) };
-    for _ in 0..STOP_WAIT_MS {
-        let mut buffer = [0; 64];
-        let stat = read_proc(format_args!("{pid}/stat"), &mut buffer).unwrap_or_default();
-        // The state follows the program's name, which stands in parentheses.
-        let state = stat.iter().rposition(|byte| *byte == b')').and_then(|end| stat.get(end + 2));
-        if state.is_none_or(|state| b"TtZX".contains(state)) {
-            return;
-        }
-        std::thread::sleep(Duration::from_millis(1));
-    }
-}
-
-/// Reads the beginning of a `file` below /proc, without allocating.
-fn read_proc<'a>(file: std::fmt::Arguments<'_>, buffer: &'a mut [u8]) -> Option<&'a [u8]> {
-    let mut path = [0_u8; 64];
-    write!(&mut path[..], "/proc/{file}\0").ok()?;
-    // SAFETY: the path ends with a zero, and the kernel writes at most the length of the buffer.
-    let length = unsafe {
-        let file = libc::open(path.as_ptr().cast(), libc::O_RDONLY | libc::O_CLOEXEC);
-        let length = libc::read(file, buffer.as_mut_ptr().cast(), buffer.len());
-        libc::close(file);
-        length
-    };
-    Some(&buffer[..usize::try_from(length).ok()?])
+    HELPERS.iter().for_each(Slot::kill);
 }
 
 #[cfg(test)]
@@ -132,6 +137,7 @@ mod tests {
     use std::io::Read;
     use std::os::unix::process::{CommandExt, ExitStatusExt};
     use std::process::ChildStdout;
+    use std::time::Duration;
 
     use super::*;
 
@@ -144,7 +150,8 @@ mod tests {
 
     #[test]
     fn a_script_that_is_killed_while_it_forks_leaves_no_child() {
-        let script = "echo; while :; do sleep 90 & kill -9 $!; wait; done";
+        // Only the descent of the children tells that they belong to the script.
+        let script = "echo; exec 3>&1 >/dev/null; while :; do sleep 90 & kill -9 $!; wait; done";
         for round in 0..100 {
             let mut command = Command::new("sh");
             command.args(["-c", script]).stdout(Stdio::piped()).stderr(Stdio::null());
@@ -156,6 +163,16 @@ mod tests {
             child.wait().unwrap();
             assert!(is_closed_soon(output), "round {round}");
         }
+    }
+
+    #[test]
+    fn the_background_job_of_a_script_that_has_ended_is_killed() {
+        let mut command = Command::new("sh");
+        command.args(["-c", "sleep 90 &"]).stdout(Stdio::piped());
+        let (mut child, helper) = Helper::spawn(&mut command).unwrap();
+        child.wait().unwrap();
+        helper.kill_orphans();
+        assert!(is_closed_soon(child.stdout.take().unwrap()));
     }
 
     #[test]

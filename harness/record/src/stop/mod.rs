@@ -7,12 +7,13 @@
 //! forked process the handler only counts, until that process calls [`listen`] itself.
 
 mod helpers;
+mod processes;
 
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU8, AtomicU32, AtomicU64};
 use std::time::Duration;
 
-pub use self::helpers::{Helper, output};
+pub use self::helpers::{Helper, note_simulation, output};
 
 /// The signal with which a campaign asks a run to end its load. Nobody is waiting at a terminal, so the run then
 /// takes its usual time for the recovery and the checks.
