@@ -79,6 +79,22 @@ pub(in crate::run) struct Input<'a> {
     pub(in crate::run) is_declared: &'a dyn Fn(&str) -> bool,
 }
 
+/// A kind of request. Two workloads may have the same function, and a node may fail it for only one of them.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Kind<'a> {
+    workload: &'static str,
+    f: &'a str,
+    is_read: bool,
+}
+
+impl Input<'_> {
+    fn kind<'a>(&self, operation: &TimedOperation<'a>) -> Kind<'a> {
+        let invocation = operation.invocation;
+        let (workload, f) = ((self.meaning)(invocation).workload, invocation.f.as_str());
+        Kind { workload, f, is_read: (self.is_read)(invocation) }
+    }
+}
+
 pub(in crate::run) fn check(input: &Input<'_>) -> Check {
     let operations = pair_events(input.events);
     let calm = calm::operations(input, &operations);
@@ -143,7 +159,7 @@ fn relapses<'a>(input: &Input<'_>, calm: &[Calm<'a>], errors: &Errors) -> Vec<Fo
     let mut by_period = BTreeMap::<usize, Vec<&TimedOperation<'_>>>::new();
     for &Calm { period, operation, .. } in calm {
         let (node, invocation) = (operation.node(), operation.invocation);
-        let name = (period, node, &invocation.f, (input.is_read)(invocation));
+        let name = (period, node, input.kind(operation));
         if operation.outcome() == EventKind::Ok {
             let (error, failed_until) = series.entry(name).or_default();
             by_period
@@ -228,9 +244,8 @@ fn outages<'a>(input: &Input<'_>, calm: &[Calm<'a>], errors: &Errors) -> Vec<Fou
         let time = operation.invocation.time;
         let is_overdue = time.saturating_sub(*calm_since.entry(upheavals).or_insert(time))
             > input.facts.recovery_limit;
-        let (node, f) = (operation.node(), &operation.invocation.f);
-        let is_read = (input.is_read)(operation.invocation);
-        let (offer, recovery) = ((node, leads, f, is_read), (upheavals, node, is_read));
+        let (node, kind) = (operation.node(), input.kind(operation));
+        let (offer, recovery) = ((node, leads, kind), (upheavals, node, kind.is_read));
         // The check of the recovery judges a node that serves nothing, and a cluster that takes no changes.
         let lacks_only_changes = || {
             recovered.contains(&(upheavals, node, true))
@@ -268,27 +283,26 @@ fn absentees<'a>(
     let roles = input.facts.roles.iter().flat_map(|sample| &sample.nodes);
     let leaders = roles.filter(|(_, role)| role.is_leader()).map(|(node, _)| node.to_string());
     let leaders = BTreeSet::from_iter(leaders);
-    let kind = |it: &TimedOperation<'_>| (it.invocation.f.clone(), (input.is_read)(it.invocation));
     let mut by_followers = BTreeMap::<_, usize>::new();
     for it in calm.iter().map(|it| it.operation).filter(|it| it.outcome() == EventKind::Ok) {
         if it.node().is_some_and(|node| !leaders.is_empty() && !leaders.contains(node)) {
-            *by_followers.entry(kind(it)).or_default() += 1;
+            *by_followers.entry(input.kind(it)).or_default() += 1;
         }
     }
     let mut first_served = BTreeMap::new();
     for it in operations.iter().filter(|it| errors.is_served(it)) {
-        first_served.entry((it.node(), kind(it))).or_insert(it.invocation.time);
+        first_served.entry((it.node(), input.kind(it))).or_insert(it.invocation.time);
     }
     let mut failed = BTreeMap::<_, Vec<&TimedOperation<'_>>>::new();
     for &Calm { operation, upheavals, .. } in calm.iter().filter(|it| !it.leads) {
         let is_absent = first_served
-            .get(&(operation.node(), kind(operation)))
+            .get(&(operation.node(), input.kind(operation)))
             .is_none_or(|first| upheavals == 0 && operation.invocation.time < *first);
         if is_absent
-            && by_followers.get(&kind(operation)).is_some_and(|count| *count >= OUTAGE.1)
+            && by_followers.get(&input.kind(operation)).is_some_and(|count| *count >= OUTAGE.1)
             && is_refused(operation, errors)
         {
-            failed.entry((operation.node(), kind(operation))).or_default().push(operation);
+            failed.entry((operation.node(), input.kind(operation))).or_default().push(operation);
         }
     }
     let least = (stall(input).0, OUTAGE.1);
@@ -305,18 +319,17 @@ fn unproved(
 ) -> Option<String> {
     // A cluster that has not recovered is a failure of its own.
     input.facts.recovery?;
-    let kind = |it: &TimedOperation<'_>| (it.invocation.f.clone(), (input.is_read)(it.invocation));
     let is_failed = |it: &TimedOperation<'_>| is_refused(it, errors) || errors.is_conflict(it);
     // For each node and kind of request, the number of failures in the whole run; `None` once one was served.
     let mut failures = BTreeMap::<_, Option<usize>>::new();
     for it in operations {
-        let count = failures.entry((it.node(), kind(it))).or_insert(Some(0));
+        let count = failures.entry((it.node(), input.kind(it))).or_insert(Some(0));
         *count =
             count.filter(|_| !errors.is_served(it)).map(|count| count + usize::from(is_failed(it)));
     }
     let mut by_role = BTreeMap::<_, Option<Vec<&TimedOperation<'_>>>>::new();
     for it in calm.iter().filter(|it| it.leads || !input.has_standbys) {
-        let (operation, offer) = (it.operation, (it.operation.node(), kind(it.operation)));
+        let (operation, offer) = (it.operation, (it.operation.node(), input.kind(it.operation)));
         let counts = it.upheavals == 0 || failures[&offer].is_some();
         let failed = by_role.entry((offer, it.leads)).or_insert(Some(Vec::new()));
         match failed {

@@ -25,11 +25,7 @@ impl Errors {
     pub(super) fn of(input: &Input<'_>, all: &[TimedOperation<'_>], calm: &[Calm<'_>]) -> Errors {
         let changes = Vec::from_iter(all.iter().filter(|it| !(input.is_read)(it.invocation)));
         let marking = changes.iter().filter(|it| error_of(it).is_some_and(refusal::is_correct));
-        // The client of each workload marks its refusals or not, and two workloads may share the name of a function.
-        let kind = |it: &TimedOperation<'_>| {
-            ((input.meaning)(it.invocation).workload, it.invocation.f.clone())
-        };
-        let marking = BTreeSet::from_iter(marking.map(|it| kind(it)));
+        let marking = BTreeSet::from_iter(marking.map(|it| input.kind(it)));
         let on_key = BTreeSet::from_iter(by_key(&changes).flat_map(|it| overlapping(&it)));
         // A database may also find conflicts between different keys.
         let on_any_key = overlapping(&changes);
@@ -44,8 +40,9 @@ impl Errors {
                 is_change && allows_no_refusal(f, is_marked) || needless.contains(index);
             let is_refusal = is_change && operation.outcome() == EventKind::Fail;
             let overlaps = if is_marked { &on_any_key } else { &on_key }.contains(index);
-            let may_be_no =
-                is_refusal && !must_succeed && (overlaps || !marking.contains(&kind(operation)));
+            let may_be_no = is_refusal
+                && !must_succeed
+                && (overlaps || !marking.contains(&input.kind(operation)));
             // The check `clients` judges the failures of a client program.
             let is_excused =
                 || (input.is_declared)(error) || ClientFailure::from_error(error).is_some();

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use record::refusal;
 use report::operations::TimedOperation;
-use workloads::history::effect::{Dependence, Effect, well_known_effect};
+use workloads::history::effect::{Dependence, Effect, continues_session, well_known_effect};
 use workloads::history::{Event, EventKind, Value};
 use workloads::workload::Expectation;
 
@@ -62,6 +62,9 @@ pub(super) fn without_reason(
     let mut by_workload = BTreeMap::<_, Vec<_>>::new();
     all.iter()
         .for_each(|it| by_workload.entry((input.meaning)(it.invocation)).or_default().push(it));
+    // Even a read of another workload may hold a lock on the whole database.
+    let brief = all.iter().filter(|it| !continues_session(&it.invocation.f));
+    let overlapping = overlapping(&Vec::from_iter(brief));
     let mut found = BTreeSet::new();
     for (meaning, all) in by_workload {
         let of = |functions: &[&str]| {
@@ -69,7 +72,11 @@ pub(super) fn without_reason(
                 |it: &&TimedOperation<'_>| functions.contains(&it.invocation.f.as_str());
             Vec::from_iter(all.iter().copied().filter(is_wanted).filter(|_| meaning.is_built_in))
         };
-        found.extend(without_rival(&of(&["txn", "transfer", "read"]), meaning.opening_balance));
+        found.extend(without_rival(
+            &of(&["txn", "transfer"]),
+            &overlapping,
+            meaning.opening_balance,
+        ));
         for lock in by_key(&of(&["acquire", "use", "release"])) {
             found.extend(of_lock(&lock, &periods));
         }
@@ -209,14 +216,16 @@ fn of_lock(operations: &[&TimedOperation<'_>], periods: &Periods) -> Vec<u64> {
     found
 }
 
-/// The refused `transactions` that ran alone, had the money if they are transfers, and whose node must have known the
+/// The refused `transactions` that are not among the `overlapping` operations, had the money if they are transfers, and whose node must have known the
 /// latest change of each of their items.
-fn without_rival(transactions: &[&TimedOperation<'_>], opening_balance: i64) -> Vec<u64> {
-    let overlapping = overlapping(transactions);
+fn without_rival(
+    transactions: &[&TimedOperation<'_>],
+    overlapping: &BTreeSet<u64>,
+    opening_balance: i64,
+) -> Vec<u64> {
     let mut rivals = BTreeMap::<_, &TimedOperation<'_>>::new();
     let (mut gains, mut found) = (BTreeMap::<_, i64>::new(), Vec::new());
-    // A read of all accounts may lock them, and so counts only as an overlap.
-    for transaction in transactions.iter().filter(|it| it.invocation.f != "read") {
+    for transaction in transactions {
         let Event { index, key, value, .. } = transaction.invocation;
         let mut items = items(value).map(|(item, is_changed)| ((key, item), is_changed));
         let (from, to) = (value.get("from"), value.get("to"));

@@ -8,6 +8,8 @@ use workloads::history::{Process, Value};
 use super::*;
 
 const STEP: u64 = SECOND / 10;
+/// The value of the requests of a second workload.
+const OF_OTHER_WORKLOAD: &str = "other";
 
 /// One read each 100 ms for 10 s, by one process on one node. `error` gets the number of the read; read `n` is of the
 /// key `n % 4`. Returns the kinds of the anomalies.
@@ -290,7 +292,12 @@ fn check_cluster(
         facts,
         journal: &[],
         is_simulated: true,
-        meaning: &|_| Meaning { is_built_in: true, has_registers: true, ..Meaning::default() },
+        meaning: &|event| Meaning {
+            workload: if event.value.as_str() == Some(OF_OTHER_WORKLOAD) { "other" } else { "" },
+            is_built_in: true,
+            has_registers: true,
+            ..Meaning::default()
+        },
         has_standbys,
         is_read: &|event| event.f == "read",
         is_declared: &|_| false,
@@ -350,6 +357,15 @@ fn a_node_must_take_changes_again_within_the_recovery_limit() {
     };
     assert!(cluster_fails(&[fault(2..3)], |_| 1, back_at(19)));
     assert!(!cluster_fails(&[fault(2..3)], |_| 1, back_at(13)));
+}
+
+#[test]
+fn the_successes_of_another_workload_do_not_end_an_outage() {
+    let requests = |number: u64| match number % 2 {
+        0 => (1, "read", Value::from(OF_OTHER_WORKLOAD), true),
+        _ => (1, "read", Value::Null, !(5..13).contains(&(number / 20))),
+    };
+    assert_eq!(check_cluster(&[], false, |_| 1, requests).anomalies[0].kind, LONG_OUTAGE);
 }
 
 #[test]

@@ -107,7 +107,7 @@ fn a_transaction_is_refused_for_a_reason_if_it_has_a_rival() {
         r#"910 3 n2 info txn [["r",1,null]]"#,
         r#"2000 2 n2 fail txn [["w",1,4]]"#,
     ];
-    assert_eq!(found(&lines, |all, _| without_rival(all, 0)), [20, 40, 900]);
+    assert_eq!(found(&lines, |all, _| without_rival(all, &overlapping(all), 0)), [20, 40, 900]);
 }
 
 #[test]
@@ -120,5 +120,5 @@ fn a_transfer_is_refused_for_a_reason_if_it_lacks_the_money() {
         "50 2 n2 ok read",
         r#"50 1 n1 fail transfer {"from":1,"to":2,"amount":1}"#,
     ];
-    assert_eq!(found(&lines, |all, _| without_rival(all, 10)), [30, 40]);
+    assert_eq!(found(&lines, |all, _| without_rival(all, &overlapping(all), 10)), [30, 40]);
 }
