@@ -115,7 +115,9 @@ fn digest(spec: &RunSpec) -> Result<String, BadUsage> {
         .flatten()
         .filter(|(name, value)| is_defining(name) && defaults.get(name) != Some(value));
     let text = serde_json::json!([Vec::from_iter(options), steps]).to_string();
-    Ok(format!("{:016x}", stream_seed(0, &text)))
+    // The newer program is no part of the test, but the upgrade is.
+    let upgrade = if spec.upgrade_to.is_some() { " with an upgrade" } else { "" };
+    Ok(format!("{:016x}", stream_seed(0, &(text + upgrade))))
 }
 
 #[derive(Debug, Deserialize)]
@@ -320,6 +322,15 @@ mod tests {
         assert_eq!(digest("for = '2s' # long enough", "# none"), usual);
         assert_ne!(digest("for = '1s'", ""), usual);
         assert_ne!(digest("for = '2s'", "time-limit = '5s'"), usual);
+    }
+
+    #[test]
+    fn a_case_changes_with_an_upgrade_but_not_with_the_newer_program() {
+        let digest = |newer: Option<&str>| {
+            digest(&RunSpec { upgrade_to: newer.map(Into::into), ..RunSpec::default() }).unwrap()
+        };
+        assert_eq!(digest(Some("v2")), digest(Some("v3")));
+        assert_ne!(digest(Some("v2")), digest(None));
     }
 
     #[test]
