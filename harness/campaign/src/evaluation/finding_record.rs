@@ -38,25 +38,46 @@ pub(crate) struct Description {
     pub(crate) is_suspected: bool,
 }
 
-/// The runs that could show a failure.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub(super) struct Exposure {
-    /// The cases, or the workloads of a search, in which it has occurred. Empty if it belongs to no case.
-    pub(super) cases: BTreeSet<String>,
-    /// The digests of those cases with their options. With others, such as a shorter time limit, a case may miss it.
-    #[serde(default)]
-    pub(super) definitions: BTreeSet<String>,
-    /// A case must have had one of these sets of faults.
-    pub(super) triggers: BTreeSet<BTreeSet<FaultClass>>,
-    /// Whether the runs are the clusters of the in-process search.
-    pub(super) is_in_process: bool,
+/// Runs that all have about the same chance to show a failure.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum RunKind {
+    /// The runs of a case, or of a workload of a search. The definition is a digest of the case's options, because
+    /// with others, such as a shorter time limit, the case may miss the failure. A search has none.
+    Case { name: String, definition: String },
+    /// The clusters of the in-process search.
+    InProcess,
+    /// The runs of all cases, for a failure that belongs to none.
+    Any,
 }
 
-impl Exposure {
-    /// Whether the failure has occurred in a case with this `definition`. Campaigns before version 0.5.0 have recorded
-    /// only the beginning of a definition.
-    pub(super) fn has_definition(&self, definition: &str) -> bool {
-        self.definitions.iter().any(|it| definition.starts_with(it))
+impl RunKind {
+    /// Whether this is the case with that name and definition. Campaigns before version 0.5.0 have recorded only the
+    /// beginning of a definition.
+    pub(super) fn is_case(&self, case: &str, present: &str) -> bool {
+        matches!(self, RunKind::Case { name, definition } if name == case && present.starts_with(definition))
+    }
+}
+
+/// The numbers of one kind of run that has had the failure.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Rate {
+    pub(super) kind: RunKind,
+    /// From the finding's first sighting to its last: the runs that had the failure, and those that could have had it.
+    pub(super) failed: u64,
+    pub(super) runs: u64,
+    /// The runs since the last sighting that could have had it.
+    pub(super) clean_runs: u64,
+    /// The same for each of the record's campaigns before the first sighting.
+    pub(super) before: Vec<u64>,
+}
+
+impl Rate {
+    /// The probability that all failures fall into the runs that had them, and none into `clean` further ones. This is
+    /// Fisher's exact test, which needs no estimate of the rate.
+    fn chance_of(&self, clean: f64) -> f64 {
+        let share = |taken: u64| (self.runs - taken) as f64 / ((self.runs - taken) as f64 + clean);
+        (0..self.failed.min(FAILURES_MAX)).map(share).product()
     }
 }
 
@@ -66,35 +87,32 @@ pub(crate) struct FindingRecord {
     /// The same for each record of this failure, also in another suite or search.
     pub(crate) id: String,
     pub(super) profile: Profile,
-    pub(super) exposure: Exposure,
     pub(crate) description: Description,
     pub(crate) first: Sighting,
     pub(crate) last: Sighting,
-    /// From the first sighting to the last: the runs that had the failure, and those that could have had it.
-    pub(super) failed: u64,
-    pub(super) runs: u64,
+    /// A run could have had the failure only if its case had one of these sets of faults.
+    #[serde(default)]
+    pub(super) triggers: BTreeSet<BTreeSet<FaultClass>>,
+    /// Each kind of run counts apart, because the passes of a case that rarely fails say nothing about another case.
+    #[serde(default)]
+    pub(super) rates: Vec<Rate>,
     /// Whether a campaign between the sightings could have had the failure, and did not.
     pub(super) has_gaps: bool,
-    /// Since the last sighting: the runs that could have had the failure, and the number of campaigns.
-    pub(super) clean_runs: u64,
+    /// The number of campaigns since the last sighting.
     pub(super) campaigns_since: u64,
-    /// The commits before the first sighting, newest first, each with its runs that could have had the failure.
-    pub(super) before: Vec<(String, u64)>,
-    /// The last good commit, if runs whose numbers are forgotten have proved it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) proved_good: Option<String>,
+    /// The campaigns of other commits before the first sighting, newest first.
+    #[serde(default)]
+    pub(super) campaigns_before: Vec<Sighting>,
 }
 
 impl FindingRecord {
-    /// Whether it is too unlikely that all failures fell into the runs that had them, and none into `clean` further ones.
-    /// This is Fisher's exact test, which needs no estimate of the rate.
-    fn is_refuted_by(&self, clean: u64) -> bool {
-        let share = |taken: u64| (self.runs - taken) as f64 / (self.runs - taken + clean) as f64;
-        (0..self.failed.min(FAILURES_MAX)).map(share).product::<f64>() <= CHANCE_MAX
+    /// Whether it is too unlikely that all kinds of run have missed the failure in their numbers of `clean` runs.
+    fn is_refuted_by(&self, clean: impl Fn(&Rate) -> f64) -> bool {
+        self.rates.iter().map(|it| it.chance_of(clean(it))).product::<f64>() <= CHANCE_MAX
     }
 
     pub(crate) fn is_resolved(&self) -> bool {
-        self.is_refuted_by(self.clean_runs)
+        self.is_refuted_by(|it| it.clean_runs as f64)
     }
 
     /// Whether the latest campaign had the failure.
@@ -102,30 +120,31 @@ impl FindingRecord {
         self.campaigns_since == 0
     }
 
-    /// A clean run of a later commit also speaks for a commit, because a bug stays once it is there.
-    fn last_good(&self) -> Option<&String> {
-        let mut clean = 0;
-        let good = self.before.iter().find(|(_, runs)| {
-            clean += runs;
-            self.is_refuted_by(clean)
-        });
-        good.map(|(commit, _)| commit).or(self.proved_good.as_ref())
+    /// Whether the failure has occurred in a case with this name.
+    pub(super) fn has_case(&self, case: &str) -> bool {
+        self.rates.iter().any(|it| matches!(&it.kind, RunKind::Case { name, .. } if name == case))
     }
 
-    /// Forgets the numbers of runs, because those of an edited case say nothing about its present form. A commit that
-    /// they have proved good stays so.
-    pub(super) fn forget_rate(&mut self) {
-        self.proved_good = self.last_good().cloned();
-        self.before.clear();
-        self.has_gaps |= self.clean_runs > 0;
-        (self.failed, self.runs, self.clean_runs) = (0, 0, 0);
+    fn total(&self, number: fn(&Rate) -> u64) -> u64 {
+        self.rates.iter().map(number).sum()
+    }
+
+    /// A clean run of a later commit also speaks for a commit, because a bug stays once it is there.
+    fn last_good(&self) -> Option<&String> {
+        let is_good = |count: usize| {
+            self.is_refuted_by(|it| it.before.iter().take(count).sum::<u64>() as f64)
+        };
+        (1..)
+            .zip(&self.campaigns_before)
+            .find(|(count, _)| is_good(*count))
+            .map(|(_, it)| &it.commit)
     }
 
     pub(crate) fn age(&self) -> FailureAge {
         let status = match self {
             _ if self.is_resolved() => Novelty::Resolved,
             FindingRecord { has_gaps: true, .. } => Novelty::Rare,
-            FindingRecord { clean_runs: 1.., .. } => Novelty::Gone,
+            _ if self.total(|it| it.clean_runs) > 0 => Novelty::Gone,
             FindingRecord { campaigns_since: 1.., .. } => Novelty::NotRun,
             _ if self.first.campaign == self.last.campaign => Novelty::New,
             _ => Novelty::Ongoing,
@@ -137,30 +156,34 @@ impl FindingRecord {
     /// Such as `in 3 of 60 runs from 2026-11-20 to 2026-11-22, and in none of 20 since; resolved after 213`.
     pub(crate) fn numbers(&self) -> String {
         let FindingRecord { first, last, .. } = self;
-        let unit = if self.exposure.is_in_process { "simulated cluster" } else { "run" };
-        let mut text = format!(
-            "in {} of {} ",
-            words::count(self.failed),
-            words::format_count(self.runs, unit)
-        );
+        let is_in_process = self.rates.iter().any(|it| it.kind == RunKind::InProcess);
+        let unit = if is_in_process { "simulated cluster" } else { "run" };
+        let (failed, runs) = (self.total(|it| it.failed), self.total(|it| it.runs));
+        let mut text =
+            format!("in {} of {} ", words::count(failed), words::format_count(runs, unit));
         text += &match first.campaign == last.campaign {
             true => format!("of {}", last.campaign),
             false => format!("from {} to {}", first.campaign, last.campaign),
         };
+        let clean = self.total(|it| it.clean_runs);
         if !self.is_seen() {
-            text += &format!(", and in none of {} since", words::count(self.clean_runs));
+            text += &format!(", and in none of {} since", words::count(clean));
         }
         if !self.is_seen() && !self.is_resolved() {
-            text += &format!("; resolved after {}", words::count(self.clean_runs_needed()));
+            text +=
+                &format!("; resolved after {}", words::count(clean + self.further_runs_needed()));
         }
         text
     }
 
-    fn clean_runs_needed(&self) -> u64 {
-        let (mut too_few, mut enough) = (0, (self.runs as f64 / CHANCE_MAX) as u64);
+    /// Assumes that each kind keeps its share of the runs.
+    fn further_runs_needed(&self) -> u64 {
+        let runs = self.total(|it| it.runs) as f64;
+        let (mut too_few, mut enough) = (0, (runs / CHANCE_MAX) as u64);
         while too_few + 1 < enough {
             let middle = too_few.midpoint(enough);
-            *if self.is_refuted_by(middle) { &mut enough } else { &mut too_few } = middle;
+            let clean = |it: &Rate| it.clean_runs as f64 + middle as f64 * it.runs as f64 / runs;
+            *if self.is_refuted_by(clean) { &mut enough } else { &mut too_few } = middle;
         }
         enough
     }

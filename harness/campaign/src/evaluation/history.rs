@@ -5,19 +5,20 @@ use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use nemesis::FaultClass;
 use platform::short_command;
 use report::exit_code::Exit;
 use runner::failure::FaultsAndSettings;
 use serde::{Deserialize, Serialize};
 use systems::seed::stream_seed;
 
-use super::finding_record::{Description, Exposure, FindingRecord, Sighting};
+use super::finding_record::{Description, FindingRecord, Rate, RunKind, Sighting};
 use super::{
     Campaign, CampaignFacts, CaseCounts, Evaluation, FailureAge, Item, ItemKind, Note, Novelty,
 };
 use crate::executor::redaction::Redactor;
-use crate::grouping::Finding;
-use crate::outcome::{Executions, FailureId, RunPurpose};
+use crate::grouping::{Finding, Occurrence};
+use crate::outcome::{Executions, FailureId, RunOutcome, RunPurpose};
 
 /// Number of campaigns after its last sighting that list a failure which is not resolved.
 const LISTED_FOR: u64 = 7;
@@ -181,7 +182,7 @@ impl<'a> Compared<'a> {
         let findings = &self.evaluation().findings;
         let ids = BTreeMap::from_iter(findings.iter().map(|it| (it.example.id(), id_of(it))));
         let is_of = |finding: &Finding, record: &FindingRecord| {
-            let share_a_case = finding.cases().iter().any(|it| record.exposure.cases.contains(*it));
+            let share_a_case = finding.cases().iter().any(|it| record.has_case(it));
             // The record of a crash may have a message without its secrets.
             finding.profile.is_same_defect(&record.profile, share_a_case)
                 || !finding.signature().is_wrong_data() && ids[&finding.example.id()] == record.id
@@ -222,79 +223,118 @@ impl<'a> Compared<'a> {
         let stored = self.campaign.history.age_of(finding);
         first.commit =
             stored.first_bad.filter(|_| stored.status == Novelty::Ongoing).unwrap_or(first.commit);
-        let mut record = FindingRecord {
+        // The commit with the failure is not good, however many of its runs have passed.
+        let before = earlier.iter().map(Compared::sighting).filter(|it| it.commit != first.commit);
+        FindingRecord {
             id: id_of(finding),
             profile: finding.profile.for_record(),
-            exposure: Exposure::default(),
             description: Description::default(),
+            campaigns_before: before.collect(),
             last: first.clone(),
             first,
-            failed: 0,
-            runs: 0,
+            triggers: BTreeSet::new(),
+            rates: Vec::new(),
             has_gaps: false,
-            clean_runs: 0,
             campaigns_since: 0,
-            before: Vec::new(),
-            proved_good: None,
-        };
-        self.widen(&mut record.exposure, finding);
-        // The commit with the failure is not good, however many of its runs have passed.
-        let before =
-            earlier.iter().map(|it| (it.sighting().commit, it.clean_runs(&record.exposure)));
-        record.before =
-            before.filter(|(commit, runs)| *commit != record.first.commit && *runs > 0).collect();
-        record
+        }
     }
 
-    fn widen(&self, exposure: &mut Exposure, finding: &Finding) {
+    fn definition(&self, case: &str) -> &str {
+        self.definitions.get(case).map_or("", String::as_str)
+    }
+
+    /// The kind of run to which an occurrence belongs. A run of several workloads counts once, if possible for a
+    /// workload that the `record` has.
+    fn kind_of(&self, occurrence: &Occurrence, record: &FindingRecord) -> Option<RunKind> {
+        if occurrence.run.purpose == RunPurpose::StoreSimulation {
+            return Some(RunKind::InProcess);
+        }
+        let kind = |case: &str| {
+            let definition = self.definition(case);
+            let known =
+                record.rates.iter().map(|it| &it.kind).find(|it| it.is_case(case, definition));
+            let new = || RunKind::Case { name: case.to_owned(), definition: definition.to_owned() };
+            known.cloned().unwrap_or_else(new)
+        };
         // The failure of an experiment belongs to no case.
-        let cases = finding
+        let is_case = |case: &&str| self.evaluation().counts.cases.contains_key(*case);
+        occurrence
             .cases()
             .into_iter()
-            .filter(|it| self.evaluation().counts.cases.contains_key(*it));
-        for case in cases {
-            exposure.cases.insert(case.to_owned());
-            exposure.definitions.extend(self.definitions.get(case).cloned());
-        }
-        for run in finding.occurrences.iter().map(|it| &it.run) {
-            exposure.is_in_process |= run.purpose == RunPurpose::StoreSimulation;
-            let needs =
-                finding.required_faults_and_settings().unwrap_or(&run.evidence.conditions.had);
-            // A suite's case always has the same faults, but a search chooses them at random.
-            exposure.triggers.insert(if run.case().is_some() {
-                BTreeSet::new()
-            } else {
-                needs.faults.clone()
-            });
-        }
+            .filter(is_case)
+            .min_by_key(|it| !record.has_case(it))
+            .map(kind)
     }
 
-    /// Widens the exposure of `record` by its findings of this campaign. Further kinds of run may show the failure more
-    /// rarely, so their passes in the `earlier` campaigns since the first sighting count too.
-    fn widen_record(
+    /// For each kind of run that has had the `seen` findings of the `record`, the number of those runs.
+    fn failed_runs(
+        &self,
+        record: &FindingRecord,
+        seen: &[(usize, &Finding)],
+    ) -> BTreeMap<RunKind, u64> {
+        let occurrences = Vec::from_iter(seen.iter().flat_map(|(_, it)| &it.occurrences));
+        let mut failed = BTreeMap::<_, Vec<_>>::new();
+        for occurrence in &occurrences {
+            if let Some(kind) = self.kind_of(occurrence, record) {
+                failed.entry(kind).or_default().push(&*occurrence.run);
+            }
+        }
+        if failed.is_empty() && record.rates.iter().all(|it| it.kind == RunKind::Any) {
+            failed.insert(RunKind::Any, occurrences.iter().map(|it| &*it.run).collect());
+        }
+        let count = |(kind, runs): (RunKind, Vec<&RunOutcome>)| {
+            // Nothing counts the preliminary runs that have passed.
+            let runs = runs.into_iter().filter(|it| it.purpose != RunPurpose::Preflight);
+            (kind, Executions::of(runs).runs.max(1))
+        };
+        failed.into_iter().map(count).collect()
+    }
+
+    /// Adds the `kinds` of run and the triggers of the `seen` findings to the `record`. Their passes in the `earlier`
+    /// campaigns count too.
+    fn widen<'k>(
         &self,
         record: &mut FindingRecord,
+        kinds: impl Iterator<Item = &'k RunKind>,
         seen: &[(usize, &Finding)],
         earlier: &[Compared<'_>],
     ) {
-        let old = record.exposure.clone();
-        seen.iter().for_each(|(_, finding)| self.widen(&mut record.exposure, finding));
-        if record.exposure == old {
-            return;
+        let old_triggers = record.triggers.clone();
+        for (_, finding) in seen {
+            for run in finding.occurrences.iter().map(|it| &it.run) {
+                let needs =
+                    finding.required_faults_and_settings().unwrap_or(&run.evidence.conditions.had);
+                // A suite's case always has the same faults, but a search chooses them at random.
+                record.triggers.insert(if run.case().is_some() {
+                    BTreeSet::new()
+                } else {
+                    needs.faults.clone()
+                });
+            }
         }
         let first = earlier.iter().position(|it| it.name == record.first.campaign);
         let is_new = record.first.campaign == self.name;
-        let since = if is_new { 0 } else { first.map_or(earlier.len(), |it| it + 1) };
-        let further =
-            |it: &Compared<'_>| it.clean_runs(&record.exposure).saturating_sub(it.clean_runs(&old));
-        let further: u64 = earlier[..since].iter().map(further).sum();
-        let is_edited =
-            |case: &String| self.definitions.get(case).is_some_and(|it| !old.has_definition(it));
-        if !old.definitions.is_empty() && old.cases.iter().all(is_edited) {
-            record.exposure.definitions.retain(|it| !old.definitions.contains(it));
-            record.forget_rate();
+        let since = &earlier[..if is_new { 0 } else { first.map_or(earlier.len(), |it| it + 1) }];
+        let passes = |kind: &RunKind, triggers| {
+            since.iter().map(|it| it.clean_runs(kind, triggers)).sum::<u64>()
+        };
+        for rate in record.rates.iter_mut().filter(|_| record.triggers != old_triggers) {
+            rate.clean_runs +=
+                passes(&rate.kind, &record.triggers) - passes(&rate.kind, &old_triggers);
         }
-        record.clean_runs += further;
+        for kind in kinds {
+            if record.rates.iter().any(|it| it.kind == *kind) {
+                continue;
+            }
+            // No run may count twice.
+            record.rates.retain(|it| it.kind != RunKind::Any);
+            let before = record.campaigns_before.iter().map(|before| {
+                let kept = earlier.iter().find(|it| it.name == before.campaign);
+                kept.map_or(0, |it| it.clean_runs(kind, &record.triggers))
+            });
+            let (clean_runs, before) = (passes(kind, &record.triggers), before.collect());
+            record.rates.push(Rate { kind: kind.clone(), failed: 0, runs: 0, clean_runs, before });
+        }
     }
 
     /// Counts the runs of this campaign, which has had these numbered findings of the `record`.
@@ -304,23 +344,25 @@ impl<'a> Compared<'a> {
         seen: &[(usize, &Finding)],
         earlier: &[Compared<'_>],
     ) {
-        self.widen_record(record, seen, earlier);
-        let runs = self.clean_runs(&record.exposure);
         let Some(&(number, finding)) = seen.first() else {
-            record.clean_runs += runs;
+            for rate in &mut record.rates {
+                rate.clean_runs += self.clean_runs(&rate.kind, &record.triggers);
+            }
             record.campaigns_since += 1;
             return;
         };
-        // Nothing counts the preliminary runs that have passed.
-        let failed = seen.iter().flat_map(|(_, it)| &it.occurrences).map(|it| &*it.run);
-        let failed =
-            Executions::of(failed.filter(|it| it.purpose != RunPurpose::Preflight)).runs.max(1);
-        record.failed += failed;
-        // The number of clusters includes those that have failed.
-        record.runs += record.clean_runs
-            + if record.exposure.is_in_process { runs.max(failed) } else { runs + failed };
-        record.has_gaps |= record.clean_runs > 0;
-        (record.clean_runs, record.campaigns_since, record.last) = (0, 0, self.sighting());
+        let failed = self.failed_runs(record, seen);
+        self.widen(record, failed.keys(), seen, earlier);
+        for rate in &mut record.rates {
+            let failed = failed.get(&rate.kind).copied().unwrap_or(0);
+            let runs = self.clean_runs(&rate.kind, &record.triggers);
+            record.has_gaps |= rate.clean_runs > 0;
+            rate.failed += failed;
+            // The number of clusters includes those that have failed.
+            rate.runs += std::mem::take(&mut rate.clean_runs)
+                + if rate.kind == RunKind::InProcess { runs.max(failed) } else { runs + failed };
+        }
+        (record.campaigns_since, record.last) = (0, self.sighting());
         record.profile = finding.profile.for_record();
         let quoted = &finding.smallest;
         record.description = Description {
@@ -333,19 +375,16 @@ impl<'a> Compared<'a> {
         };
     }
 
-    /// The number of this campaign's valid runs with the cases and the faults that have led to a failure. A run with
-    /// another failure says nothing, because that may have ended the run first, or hidden a smaller anomaly.
-    fn clean_runs(&self, exposure: &Exposure) -> u64 {
-        if exposure.is_in_process {
+    /// The number of this campaign's valid runs of a `kind` that had one of the `triggers`. A run with another failure
+    /// says nothing, because that may have ended the run first, or hidden a smaller anomaly.
+    fn clean_runs(&self, kind: &RunKind, triggers: &BTreeSet<BTreeSet<FaultClass>>) -> u64 {
+        if *kind == RunKind::InProcess {
             return self.campaign.history.clusters;
         }
         let could_show = |(case, counts): &(&String, &CaseCounts)| {
-            let had = FaultsAndSettings { faults: counts.faults.clone(), ..Default::default() };
-            let is_same = |own: &String| exposure.has_definition(own);
-            let is_known_case =
-                exposure.cases.contains(*case) && self.definitions.get(*case).is_none_or(is_same);
-            (exposure.cases.is_empty() || is_known_case)
-                && exposure.triggers.iter().any(|it| had.meet_faults(it))
+            let had = || FaultsAndSettings { faults: counts.faults.clone(), ..Default::default() };
+            (*kind == RunKind::Any || kind.is_case(case, self.definition(case)))
+                && triggers.iter().any(|it| had().meet_faults(it))
         };
         self.evaluation().counts.cases.iter().filter(could_show).map(|(_, it)| it.valid).sum()
     }

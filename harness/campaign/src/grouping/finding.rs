@@ -237,11 +237,7 @@ impl Finding {
 
     /// The cases of a suite, or the workloads of a search, in which the failure occurred.
     pub fn cases(&self) -> BTreeSet<&str> {
-        let cases = self.occurrences.iter().flat_map(|it| match &it.primary().signature.workload {
-            Some(workload) if it.run.case().is_none() => vec![workload.as_str()],
-            _ => it.run.tested_cases(),
-        });
-        cases.collect()
+        self.occurrences.iter().flat_map(Occurrence::cases).collect()
     }
 
     /// The folders of all runs of the finding that still have their files.

@@ -73,6 +73,14 @@ impl Occurrence {
         self.indexes.iter().map(|index| &self.run.failures[*index].signature)
     }
 
+    /// The case of a suite, or the workloads of a search, in which it has occurred.
+    pub(crate) fn cases(&self) -> Vec<&str> {
+        match &self.primary().signature.workload {
+            Some(workload) if self.run.case().is_none() => vec![workload.as_str()],
+            _ => self.run.tested_cases(),
+        }
+    }
+
     /// The settings of the run, and the faults that began early enough to cause the primary failure.
     pub(crate) fn possible_causes(&self) -> FaultsAndSettings {
         self.run.evidence.had_before(std::slice::from_ref(&self.primary().signature))

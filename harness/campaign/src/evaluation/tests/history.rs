@@ -68,7 +68,7 @@ fn a_failure_that_is_rare_with_other_options_does_not_keep_its_old_rate() {
 fn a_record_keeps_its_commits_and_gaps_if_its_case_is_edited_or_missing() {
     for (case, options) in [("a", "--time-limit=6s"), ("b", "")] {
         let mut nights = Nights::default();
-        nights.add("a", 0, 5);
+        nights.add("a", 0, 10);
         assert_eq!(nights.add("a", 5, 0), state(New, "1..2"));
         nights.add("a", 0, 1);
         nights.1 = options;
@@ -83,6 +83,16 @@ fn the_earlier_passes_of_a_further_case_with_the_failure_count() {
     nights.add("b", 0, 50);
     assert_eq!(nights.add("b", 1, 0), state(Rare, "..1"));
     assert_eq!(nights.add("b", 0, 10), state(Rare, "..1"));
+}
+
+#[test]
+fn the_passes_of_a_case_that_rarely_fails_do_not_speak_for_another_case() {
+    let mut nights = Nights::default();
+    nights.add("short", 0, 5);
+    nights.add("short", 2, 3);
+    assert_eq!(nights.add("long", 10, 0), state(Ongoing, "..2"));
+    assert_eq!(nights.add("short", 0, 5), state(Gone, "..2"));
+    assert_eq!(nights.add("long", 0, 2), state(Resolved, "..2"));
 }
 
 #[test]
