@@ -6,7 +6,7 @@ use std::sync::Arc;
 use runner::failure::{RECOVERY, SPIN, Signature};
 
 use super::profile::Profile;
-use super::{Finding, Occurrence};
+use super::{ByLocation, Finding, Occurrence};
 use crate::outcome::{Executions, Explanation, FailureId, RunOutcome, RunPurpose};
 
 /// The occurrences that will become one finding.
@@ -52,11 +52,10 @@ pub(crate) fn group_into_findings(
     // The explained failures come first, because their triggers decide where the other runs belong.
     let mut groups = Vec::from_iter(explained.into_iter().map(|it| context.group_of(it)));
     groups.sort_by_key(|group| group.profile.needs.is_none());
-    of_tests.into_iter().for_each(|it| add_group(&mut groups, context.group_of(it)));
+    let groups = join(groups, of_tests.into_iter().map(|it| context.group_of(it)));
 
     // Experiments on different runs may have arrived at the same trigger.
-    let mut joined = Vec::new();
-    groups.into_iter().for_each(|group| add_group(&mut joined, group));
+    let mut joined = join(Vec::new(), groups);
     join_ambiguous_reads_to_losses(&mut joined);
     let mut findings =
         Vec::from_iter(joined.into_iter().map(|group| Finding::new(group, &context)));
@@ -64,16 +63,12 @@ pub(crate) fn group_into_findings(
     let mut unrelated = Vec::new();
     for occurrence in of_follow_ups.into_iter().filter(|it| it.accepted.is_none()) {
         if !attach_to_known_finding(&mut findings, &occurrence) {
-            add_group(&mut unrelated, context.group_of(occurrence));
+            unrelated.push(context.group_of(occurrence));
         }
     }
+    let unrelated = join(Vec::new(), unrelated);
     findings.extend(unrelated.into_iter().map(|group| Finding::new(group, &context)));
-    for position in 0..findings.len() {
-        let failure = findings[position].signature();
-        let own = BTreeSet::from_iter(findings[position].outcomes_with(failure).map(|run| run.id));
-        let all = findings.iter().flat_map(|it| it.outcomes_with(failure));
-        findings[position].elsewhere = Executions::of(all.filter(|run| !own.contains(&run.id)));
-    }
+    count_runs_elsewhere(&mut findings);
     // Two findings of one run keep their order, because progress lines have already named their numbers.
     let first = |finding: &Finding| finding.occurrences[0].id();
     findings.sort_by(|one, other| {
@@ -94,15 +89,44 @@ impl FindingContext<'_> {
     }
 }
 
-/// Adds `new` to the first group that it belongs with, or else as a group of its own.
-fn add_group(groups: &mut Vec<OccurrenceGroup>, new: OccurrenceGroup) {
-    match groups.iter_mut().find(|known| known.profile.belongs_with(&new.profile)) {
-        Some(known) => {
-            known.profile.add(new.profile);
-            known.occurrences.extend(new.occurrences);
+/// Adds each of the `further` groups to the first group that it belongs with, or else as a group of its own.
+fn join(
+    mut groups: Vec<OccurrenceGroup>,
+    further: impl IntoIterator<Item = OccurrenceGroup>,
+) -> Vec<OccurrenceGroup> {
+    let mut index = ByLocation::default();
+    (0..)
+        .zip(&groups)
+        .for_each(|(position, it)| index.insert(position, it.profile.exact_location()));
+    for new in further {
+        let mut candidates = index.candidates(new.profile.exact_location()).into_iter();
+        let known = candidates.find(|it| groups[*it].profile.belongs_with(&new.profile));
+        let position = known.unwrap_or(groups.len());
+        match groups.get_mut(position) {
+            Some(known) => {
+                known.profile.add(new.profile);
+                known.occurrences.extend(new.occurrences);
+            }
+            None => groups.push(new),
         }
-        None => groups.push(new),
+        index.insert(position, groups[position].profile.exact_location());
     }
+    groups
+}
+
+/// Notes for each finding how many runs of other findings had its failure too.
+fn count_runs_elsewhere(findings: &mut [Finding]) {
+    let mut runs = BTreeMap::<_, Vec<&RunOutcome>>::new();
+    for occurrence in findings.iter().flat_map(|it| &it.occurrences) {
+        occurrence.signatures().for_each(|it| runs.entry(it).or_default().push(&occurrence.run));
+    }
+    let count = |finding: &Finding| {
+        let own = BTreeSet::from_iter(finding.outcomes_with(finding.signature()).map(|run| run.id));
+        let all = runs.get(finding.signature()).into_iter().flatten().copied();
+        Executions::of(all.filter(|run| !own.contains(&run.id)))
+    };
+    let counts = Vec::from_iter(findings.iter().map(count));
+    findings.iter_mut().zip(counts).for_each(|(finding, count)| finding.elsewhere = count);
 }
 
 /// If no run has shown that a missed write arrives late, but some run has proved a loss, then the reads

@@ -9,6 +9,7 @@
 //! not accepted fails the campaign in whichever finding it lands.
 
 mod across_runs;
+mod by_location;
 #[cfg(test)]
 mod cause_tests;
 mod finding;
@@ -17,6 +18,7 @@ mod profile;
 mod within_run;
 
 pub(crate) use self::across_runs::group_into_findings;
+pub(crate) use self::by_location::ByLocation;
 pub use self::finding::Finding;
 pub(crate) use self::occurrence::Occurrence;
 pub(crate) use self::profile::Profile;

@@ -132,6 +132,15 @@ impl Profile {
             && self.explains(other)
     }
 
+    /// The location of all primary failures, if profiles with another such location cannot belong with this one.
+    pub(super) fn exact_location(&self) -> Option<&str> {
+        let location = self.primary.exact_location()?;
+        let has_other_link =
+            self.accepted.is_some() || self.known_as.is_some() || !self.option_and_loss.is_empty();
+        let is_common = self.primaries.iter().all(|it| it.exact_location() == Some(location));
+        (is_common && !has_other_link).then_some(location)
+    }
+
     /// Whether the runs of two profiles of one campaign belong to one finding.
     pub(super) fn belongs_with(&self, other: &Profile) -> bool {
         if self.accepted.is_some() || other.accepted.is_some() {

@@ -8,6 +8,7 @@ use runner::failure::Signature;
 use super::record::Record;
 use crate::evaluation::{Evaluation, Item, ItemKind};
 use crate::executor::run_record::RunRecord;
+use crate::grouping::ByLocation;
 
 /// The failing items of an evaluation. A `usize` is a position in [`FailingItems::all`].
 pub(super) struct FailingItems<'a> {
@@ -28,11 +29,11 @@ impl<'a> FailingItems<'a> {
             listed.extend(item.failures.iter().map(|it| (it.in_any_workload(), position)));
         }
         let seen = BTreeSet::from_iter(record.runs.iter().flat_map(|run| &run.remaining));
+        let mut index = ByLocation::default();
+        (0..).zip(&listed).for_each(|(position, it)| index.insert(position, it.0.exact_location()));
         let by_failure = seen.into_iter().map(|seen| {
-            (
-                seen,
-                listed.iter().filter(|(own, _)| own.matches_failure(seen)).map(|it| it.1).collect(),
-            )
+            let alike = index.candidates(seen.exact_location()).into_iter().map(|it| &listed[it]);
+            (seen, alike.filter(|(own, _)| own.matches_failure(seen)).map(|it| it.1).collect())
         });
         let mut findings: BTreeMap<_, BTreeSet<usize>> = BTreeMap::new();
         for (number, finding) in (1..).zip(&evaluation.findings) {

@@ -134,7 +134,14 @@ impl Signature {
             && own.details().into_iter().zip(seen.details()).all(|(own, seen)| fits(own, seen))
     }
 
-    /// A quick way to tell most crashes apart, for campaigns with hundreds of findings.
+    /// The location of a crash, unless it has a wildcard or comes from an export. Failures with different exact
+    /// locations neither match nor resemble each other.
+    pub fn exact_location(&self) -> Option<&str> {
+        let is_exact = |it: &&str| !it.contains(ANY) && !it.contains(systems::HIDDEN);
+        let is_crash = self.check == CRASH && self.function.is_some() && !self.is_wrong_data();
+        self.location.as_deref().filter(|_| is_crash).filter(is_exact)
+    }
+
     fn has_other_location(&self, seen: &Signature) -> bool {
         self.function.is_some() && !fits(&self.location, &seen.location)
     }
