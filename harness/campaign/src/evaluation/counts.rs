@@ -122,6 +122,9 @@ pub struct RunCounts {
     /// The inconclusive runs by their cause, for example `could not be decided`.
     #[serde(rename = "unjudged")]
     inconclusive: BTreeMap<String, InconclusiveRuns>,
+    /// The number of runs in which several workloads were valid, by those workloads. Each of them counts such a run.
+    #[serde(skip)]
+    pub(super) passed_together: BTreeMap<BTreeSet<String>, u64>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -330,10 +333,15 @@ impl RunCounts {
     }
 
     fn add_to_cases(&mut self, run: &RunOutcome, occurrences: &[Occurrence], is_current: bool) {
+        let mut passed = BTreeSet::new();
         for case in run.tested_cases() {
             let status =
                 RunStatus::of(&run.evidence, occurrences, run.case().is_none().then_some(case));
+            passed.extend((is_current && status == RunStatus::Valid).then(|| case.to_owned()));
             self.add_to_case(case.to_owned(), CaseCounts::of_run(run, &status), is_current);
+        }
+        if passed.len() > 1 {
+            *self.passed_together.entry(passed).or_default() += 1;
         }
     }
 

@@ -73,6 +73,10 @@ pub(super) struct Rate {
 }
 
 impl Rate {
+    pub(super) fn new(kind: RunKind) -> Rate {
+        Rate { kind, failed: 0, runs: 0, clean_runs: 0, before: Vec::new() }
+    }
+
     /// The probability that all failures fall into the runs that had them, and none into `clean` further ones. This is
     /// Fisher's exact test, which needs no estimate of the rate.
     fn chance_of(&self, clean: f64) -> f64 {
@@ -91,17 +95,14 @@ pub(crate) struct FindingRecord {
     pub(crate) first: Sighting,
     pub(crate) last: Sighting,
     /// A run could have had the failure only if its case had one of these sets of faults.
-    #[serde(default)]
     pub(super) triggers: BTreeSet<BTreeSet<FaultClass>>,
     /// Each kind of run counts apart, because the passes of a case that rarely fails say nothing about another case.
-    #[serde(default)]
     pub(super) rates: Vec<Rate>,
     /// Whether a campaign between the sightings could have had the failure, and did not.
     pub(super) has_gaps: bool,
     /// The number of campaigns since the last sighting.
     pub(super) campaigns_since: u64,
     /// The campaigns of other commits before the first sighting, newest first.
-    #[serde(default)]
     pub(super) campaigns_before: Vec<Sighting>,
 }
 
@@ -153,7 +154,7 @@ impl FindingRecord {
         FailureAge { status, last_good, first_bad }
     }
 
-    /// Such as `in 3 of 60 runs from 2026-11-20 to 2026-11-22, and in none of 20 since; resolved after 213`.
+    /// Such as `in 3 of 60 runs from 2026-11-20 to 2026-11-22, and in none of 20 since; resolved after 213 clean runs`.
     pub(crate) fn numbers(&self) -> String {
         let FindingRecord { first, last, .. } = self;
         let is_in_process = self.rates.iter().any(|it| it.kind == RunKind::InProcess);
@@ -166,23 +167,27 @@ impl FindingRecord {
             false => format!("from {} to {}", first.campaign, last.campaign),
         };
         let clean = self.total(|it| it.clean_runs);
-        if !self.is_seen() {
+        if clean > 0 {
             text += &format!(", and in none of {} since", words::count(clean));
         }
         if !self.is_seen() && !self.is_resolved() {
-            text +=
-                &format!("; resolved after {}", words::count(clean + self.further_runs_needed()));
+            let needed = words::format_count(clean + self.further_runs_needed(), "clean run");
+            text += &format!("; resolved after {needed}");
         }
         text
     }
 
-    /// Assumes that each kind keeps its share of the runs.
+    /// Assumes that each kind keeps its share of the runs since the last sighting, or else of those before.
     fn further_runs_needed(&self) -> u64 {
-        let runs = self.total(|it| it.runs) as f64;
-        let (mut too_few, mut enough) = (0, (runs / CHANCE_MAX) as u64);
+        let has_run_since = self.total(|it| it.clean_runs) > 0;
+        let weight: fn(&Rate) -> u64 =
+            if has_run_since { |it| it.clean_runs } else { |it| it.runs };
+        let total = self.total(weight) as f64;
+        let (mut too_few, mut enough) = (0_u64, 1 << 48);
         while too_few + 1 < enough {
             let middle = too_few.midpoint(enough);
-            let clean = |it: &Rate| it.clean_runs as f64 + middle as f64 * it.runs as f64 / runs;
+            let clean =
+                |it: &Rate| it.clean_runs as f64 + middle as f64 * weight(it) as f64 / total;
             *if self.is_refuted_by(clean) { &mut enough } else { &mut too_few } = middle;
         }
         enough

@@ -5,7 +5,6 @@ use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use nemesis::FaultClass;
 use platform::short_command;
 use report::exit_code::Exit;
 use runner::failure::FaultsAndSettings;
@@ -39,7 +38,7 @@ pub struct History {
     /// Number of clusters that the campaign's in-process search has simulated.
     pub(crate) clusters: u64,
     /// The records of all findings so far. `None` before the comparison, and in the campaigns of version 0.4.0.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "finding_records", skip_serializing_if = "Option::is_none")]
     pub(crate) records: Option<Vec<FindingRecord>>,
 }
 
@@ -243,8 +242,8 @@ impl<'a> Compared<'a> {
         self.definitions.get(case).map_or("", String::as_str)
     }
 
-    /// The kind of run to which an occurrence belongs. A run of several workloads counts once, if possible for a
-    /// workload that the `record` has.
+    /// The kind of run to which an occurrence belongs. A run of several workloads counts once, for the one
+    /// that comes first in the `record`.
     fn kind_of(&self, occurrence: &Occurrence, record: &FindingRecord) -> Option<RunKind> {
         if occurrence.run.purpose == RunPurpose::StoreSimulation {
             return Some(RunKind::InProcess);
@@ -258,12 +257,9 @@ impl<'a> Compared<'a> {
         };
         // The failure of an experiment belongs to no case.
         let is_case = |case: &&str| self.evaluation().counts.cases.contains_key(*case);
-        occurrence
-            .cases()
-            .into_iter()
-            .filter(is_case)
-            .min_by_key(|it| !record.has_case(it))
-            .map(kind)
+        occurrence.cases().into_iter().filter(is_case).map(kind).min_by_key(|kind| {
+            (record.rates.iter().take_while(|it| it.kind != *kind).count(), kind.clone())
+        })
     }
 
     /// For each kind of run that has had the `seen` findings of the `record`, the number of those runs.
@@ -299,7 +295,12 @@ impl<'a> Compared<'a> {
         seen: &[(usize, &Finding)],
         earlier: &[Compared<'_>],
     ) {
-        let old_triggers = record.triggers.clone();
+        let kinds =
+            Vec::from_iter(kinds.filter(|kind| record.rates.iter().all(|it| it.kind != **kind)));
+        // A failure that gets a case no longer belongs to all runs.
+        record.rates.retain(|it| it.kind != RunKind::Any || kinds.is_empty());
+        let old = record.clone();
+        record.rates.extend(kinds.into_iter().map(|kind| Rate::new(kind.clone())));
         for (_, finding) in seen {
             for run in finding.occurrences.iter().map(|it| &it.run) {
                 let needs =
@@ -312,28 +313,27 @@ impl<'a> Compared<'a> {
                 });
             }
         }
+        if record.rates.len() == old.rates.len() && record.triggers == old.triggers {
+            return;
+        }
         let first = earlier.iter().position(|it| it.name == record.first.campaign);
         let is_new = record.first.campaign == self.name;
         let since = &earlier[..if is_new { 0 } else { first.map_or(earlier.len(), |it| it + 1) }];
-        let passes = |kind: &RunKind, triggers| {
-            since.iter().map(|it| it.clean_runs(kind, triggers)).sum::<u64>()
-        };
-        for rate in record.rates.iter_mut().filter(|_| record.triggers != old_triggers) {
-            rate.clean_runs +=
-                passes(&rate.kind, &record.triggers) - passes(&rate.kind, &old_triggers);
-        }
-        for kind in kinds {
-            if record.rates.iter().any(|it| it.kind == *kind) {
-                continue;
+        for (age, campaign) in (0..).zip(since) {
+            let counted = campaign.clean_runs(&old).into_iter().chain(std::iter::repeat(0));
+            let further = campaign.clean_runs(record).into_iter().zip(counted);
+            for (rate, (runs, counted)) in record.rates.iter_mut().zip(further) {
+                let is_after_last = age < record.campaigns_since;
+                *if is_after_last { &mut rate.clean_runs } else { &mut rate.runs } +=
+                    runs.saturating_sub(counted);
             }
-            // No run may count twice.
-            record.rates.retain(|it| it.kind != RunKind::Any);
-            let before = record.campaigns_before.iter().map(|before| {
-                let kept = earlier.iter().find(|it| it.name == before.campaign);
-                kept.map_or(0, |it| it.clean_runs(kind, &record.triggers))
-            });
-            let (clean_runs, before) = (passes(kind, &record.triggers), before.collect());
-            record.rates.push(Rate { kind: kind.clone(), failed: 0, runs: 0, clean_runs, before });
+        }
+        for before in &old.campaigns_before {
+            let kept = earlier.iter().find(|it| it.name == before.campaign);
+            let runs = kept.map(|it| it.clean_runs(record)).unwrap_or_default();
+            for (position, rate) in record.rates.iter_mut().enumerate().skip(old.rates.len()) {
+                rate.before.push(runs.get(position).copied().unwrap_or(0));
+            }
         }
     }
 
@@ -345,17 +345,16 @@ impl<'a> Compared<'a> {
         earlier: &[Compared<'_>],
     ) {
         let Some(&(number, finding)) = seen.first() else {
-            for rate in &mut record.rates {
-                rate.clean_runs += self.clean_runs(&rate.kind, &record.triggers);
-            }
+            let runs = self.clean_runs(record);
+            record.rates.iter_mut().zip(runs).for_each(|(rate, runs)| rate.clean_runs += runs);
             record.campaigns_since += 1;
             return;
         };
         let failed = self.failed_runs(record, seen);
         self.widen(record, failed.keys(), seen, earlier);
-        for rate in &mut record.rates {
+        let clean_runs = self.clean_runs(record);
+        for (rate, runs) in record.rates.iter_mut().zip(clean_runs) {
             let failed = failed.get(&rate.kind).copied().unwrap_or(0);
-            let runs = self.clean_runs(&rate.kind, &record.triggers);
             record.has_gaps |= rate.clean_runs > 0;
             rate.failed += failed;
             // The number of clusters includes those that have failed.
@@ -375,18 +374,34 @@ impl<'a> Compared<'a> {
         };
     }
 
-    /// The number of this campaign's valid runs of a `kind` that had one of the `triggers`. A run with another failure
-    /// says nothing, because that may have ended the run first, or hidden a smaller anomaly.
-    fn clean_runs(&self, kind: &RunKind, triggers: &BTreeSet<BTreeSet<FaultClass>>) -> u64 {
-        if *kind == RunKind::InProcess {
-            return self.campaign.history.clusters;
-        }
-        let could_show = |(case, counts): &(&String, &CaseCounts)| {
-            let had = || FaultsAndSettings { faults: counts.faults.clone(), ..Default::default() };
-            (*kind == RunKind::Any || kind.is_case(case, self.definition(case)))
-                && triggers.iter().any(|it| had().meet_faults(it))
+    /// For each rate of the `record`, the number of this campaign's valid runs that had its kind and one of the
+    /// triggers, and that no earlier rate counts. A run with another failure says nothing, because that may have ended
+    /// the run first, or hidden a smaller anomaly.
+    fn clean_runs(&self, record: &FindingRecord) -> Vec<u64> {
+        let counts = &self.evaluation().counts;
+        let rate_of = |case: &String| {
+            let is_of =
+                |it: &Rate| it.kind == RunKind::Any || it.kind.is_case(case, self.definition(case));
+            let position = record.rates.iter().position(is_of)?;
+            let had = FaultsAndSettings {
+                faults: counts.cases.get(case)?.faults.clone(),
+                ..Default::default()
+            };
+            record.triggers.iter().any(|it| had.meet_faults(it)).then_some(position)
         };
-        self.evaluation().counts.cases.iter().filter(could_show).map(|(_, it)| it.valid).sum()
+        let clusters = |it: &Rate| {
+            if it.kind == RunKind::InProcess { self.campaign.history.clusters } else { 0 }
+        };
+        let mut runs = Vec::from_iter(record.rates.iter().map(clusters));
+        for (case, CaseCounts { valid, .. }) in &counts.cases {
+            rate_of(case).into_iter().for_each(|position| runs[position] += valid);
+        }
+        for (cases, count) in &counts.passed_together {
+            let mut positions = Vec::from_iter(cases.iter().filter_map(rate_of));
+            positions.sort();
+            positions.into_iter().skip(1).for_each(|position| runs[position] -= count);
+        }
+        runs
     }
 }
 

@@ -3,38 +3,31 @@
 //! A parent-death signal would miss the children of a script, and would add system calls to simulated runs. In a
 //! process group of its own, a program such as `ssh` or `sudo` could not ask for a password.
 
-use std::io;
-use std::os::fd::{AsRawFd, RawFd};
+use std::io::{self, Write};
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::atomic::Ordering::SeqCst;
-use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU32, AtomicU64};
+use std::sync::atomic::{AtomicI32, AtomicU32, AtomicU64};
 
 use super::processes;
 
-/// The place of one helper. 0 stands for no process, and for no pipe.
+/// The variable that marks the descendants of a helper. Its value is the [`Slot::mark`].
+const MARK: &str = "BREAKWATER_HELPER";
+
+/// The place of one helper.
 #[derive(Debug)]
 struct Slot {
+    /// 0 if the place is free.
     pid: AtomicI32,
-    /// The inodes of the pipes of its stdout and stderr.
-    pipes: [AtomicU64; 2],
+    /// The pid of this process and the number of the helper, in one number.
+    mark: AtomicU64,
 }
 
 /// Only a run has more helpers at a time, and its processes end with its namespaces.
 static HELPERS: [Slot; 64] =
-    [const { Slot { pid: AtomicI32::new(0), pipes: [const { AtomicU64::new(0) }; 2] } }; 64];
+    [const { Slot { pid: AtomicI32::new(0), mark: AtomicU64::new(0) } }; 64];
+static STARTED: AtomicU32 = AtomicU32::new(0);
 /// The number of threads that are starting a helper, and have not registered it yet.
 static STARTING: AtomicU32 = AtomicU32::new(0);
-static IS_SIMULATED: AtomicBool = AtomicBool::new(false);
-
-/// Notes that this process is part of a simulation, whose /proc does not show when a process has stopped. A helper is
-/// then killed without its descendants, which end with the simulation.
-pub fn note_simulation() {
-    IS_SIMULATED.store(true, SeqCst);
-}
-
-fn can_find_descendants() -> bool {
-    !IS_SIMULATED.load(SeqCst) && processes::are_of_own_namespace()
-}
 
 /// While this value lives, a signal that ends this process kills a child and its descendants.
 #[derive(Debug)]
@@ -44,31 +37,26 @@ pub struct Helper(Option<&'static Slot>);
 impl Helper {
     /// Starts a helper. A signal that arrives before its pid is known ends this process only afterwards.
     pub fn spawn(command: &mut Command) -> io::Result<(Child, Helper)> {
+        let mark = u64::from(std::process::id()) << 32 | u64::from(STARTED.fetch_add(1, SeqCst));
+        if !processes::is_simulated() {
+            command.env(MARK, mark.to_string());
+        }
         STARTING.fetch_add(1, SeqCst);
         let child = match super::is_exit_due() {
             true => Err(io::ErrorKind::Interrupted.into()),
             false => command.spawn(),
         };
-        let started = child.map(|child| (Helper::register(&child), child));
+        let started = child.map(|child| (Helper::register(&child, mark), child));
         STARTING.fetch_sub(1, SeqCst);
         super::exit_if_due();
         started.map(|(helper, child)| (child, helper))
     }
 
-    fn register(child: &Child) -> Helper {
+    fn register(child: &Child, mark: u64) -> Helper {
         let pid = child.id().cast_signed();
         let slot =
             HELPERS.iter().find(|it| it.pid.compare_exchange(0, pid, SeqCst, SeqCst).is_ok());
-        let outputs: [Option<RawFd>; 2] = [
-            child.stdout.as_ref().map(AsRawFd::as_raw_fd),
-            child.stderr.as_ref().map(AsRawFd::as_raw_fd),
-        ];
-        let pipes =
-            slot.filter(|_| !IS_SIMULATED.load(SeqCst)).into_iter().flat_map(|it| &it.pipes);
-        for (pipe, output) in pipes.zip(outputs) {
-            pipe.store(output.and_then(|it| processes::pipe_of("self", it)).unwrap_or(0), SeqCst);
-        }
-        Helper(slot)
+        Helper(slot.inspect(|slot| slot.mark.store(mark, SeqCst)))
     }
 
     /// Kills the child, which must not have been waited for, and its descendants.
@@ -76,43 +64,33 @@ impl Helper {
         self.0.inspect(|slot| slot.kill());
     }
 
-    /// Kills the descendants of a child that has ended.
+    /// Kills the background jobs of a child that has ended.
     pub fn kill_orphans(&self) {
-        self.0.filter(|_| can_find_descendants()).inspect(|slot| slot.kill_orphans());
+        self.0.inspect(|slot| slot.kill_orphans());
     }
 }
 
 impl Drop for Helper {
     fn drop(&mut self) {
-        if let Some(slot) = self.0 {
-            slot.pipes.iter().for_each(|pipe| pipe.store(0, SeqCst));
-            slot.pid.store(0, SeqCst);
-        }
+        self.0.inspect(|slot| slot.pid.store(0, SeqCst));
     }
 }
 
 impl Slot {
     fn kill(&self) {
-        match self.pid.load(SeqCst) {
-            0 => {}
-            pid if can_find_descendants() => {
-                processes::kill_tree(pid);
-                self.kill_orphans();
-            }
-            pid => processes::signal(pid, libc::SIGKILL),
+        if let pid @ 1.. = self.pid.load(SeqCst) {
+            processes::kill_tree(pid);
+            self.kill_orphans();
         }
     }
 
-    /// Kills the processes that write to the helper's output. They may have another parent: Ctrl-C ends a script, but
-    /// not its background jobs. A daemon has another output.
+    /// Kills the descendants that have got another parent: Ctrl-C ends a script, but not its background jobs.
     fn kill_orphans(&self) {
-        let pipes = self.pipes.each_ref().map(|pipe| Some(pipe.load(SeqCst)));
-        processes::for_each(|pid| {
-            let mut outputs = [libc::STDOUT_FILENO, libc::STDERR_FILENO].into_iter();
-            if outputs.any(|output| pipes.contains(&processes::pipe_of(pid, output))) {
-                processes::kill_tree(pid);
-            }
-        });
+        let mut buffer = [0; 64];
+        let mut variable = io::Cursor::new(&mut buffer[..]);
+        if write!(variable, "{MARK}={}\0", self.mark.load(SeqCst)).is_ok() {
+            processes::kill_jobs_with(&variable.get_ref()[..variable.position() as usize]);
+        }
     }
 }
 
@@ -151,7 +129,7 @@ mod tests {
     #[test]
     fn a_script_that_is_killed_while_it_forks_leaves_no_child() {
         // Only the descent of the children tells that they belong to the script.
-        let script = "echo; exec 3>&1 >/dev/null; while :; do sleep 90 & kill -9 $!; wait; done";
+        let script = "echo; while :; do env -i sleep 90 & kill -9 $!; wait; done";
         for round in 0..100 {
             let mut command = Command::new("sh");
             command.args(["-c", script]).stdout(Stdio::piped()).stderr(Stdio::null());

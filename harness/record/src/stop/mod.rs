@@ -13,7 +13,8 @@ use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU8, AtomicU32, AtomicU64};
 use std::time::Duration;
 
-pub use self::helpers::{Helper, note_simulation, output};
+pub use self::helpers::{Helper, output};
+pub use self::processes::note_simulation;
 
 /// The signal with which a campaign asks a run to end its load. Nobody is waiting at a terminal, so the run then
 /// takes its usual time for the recovery and the checks.

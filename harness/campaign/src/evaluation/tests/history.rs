@@ -62,6 +62,37 @@ fn a_failure_that_is_rare_with_other_options_does_not_keep_its_old_rate() {
     nights.add("a", 0, 10);
     assert_eq!(nights.add("a", 1, 0), state(Rare, "..1"));
     assert_eq!(nights.add("a", 0, 50), state(Rare, "..1"));
+    assert!(numbers(&nights.0[0].1).ends_with("resolved after 1,089 clean runs"));
+}
+
+fn numbers(campaign: &Campaign) -> String {
+    campaign.history.records.as_ref().unwrap()[0].numbers()
+}
+
+#[test]
+fn a_failure_of_every_night_is_ongoing_although_a_further_case_has_passed_before() {
+    let [mut first, mut second] = [&[][..], &[PANIC]].map(|it| {
+        campaign([outcome("long", &["kill"], &[PANIC]), outcome("short", &["kill"], it)])
+    });
+    first.compare("1", 0, Definitions::new(), std::iter::empty());
+    second.compare("2", 0, Definitions::new(), [("1", &first, Definitions::new())].into_iter());
+    assert_eq!(second.history.ages[0].1.status, Ongoing);
+    assert_eq!(numbers(&second), "in 3 of 4 runs from 1 to 2");
+}
+
+#[test]
+fn a_run_of_several_workloads_counts_once() {
+    let run = |workloads: &[&str], failures: &[&str]| {
+        let mut run =
+            RunOutcome { purpose: RunPurpose::Generated, ..outcome("", &["kill"], failures) };
+        run.evidence.conditions.workloads = workloads.iter().map(|it| it.to_string()).collect();
+        run
+    };
+    let mut first = campaign([run(&["register"], &[PANIC]), run(&["set"], &[PANIC])]);
+    let mut second = campaign([run(&["register", "set"], &[]), run(&["kv", "set"], &[])]);
+    first.compare("1", 0, Definitions::new(), std::iter::empty());
+    second.compare("2", 0, Definitions::new(), [("1", &first, Definitions::new())].into_iter());
+    assert!(numbers(&second).starts_with("in 2 of 2 runs of 1, and in none of 2 since"));
 }
 
 #[test]
@@ -107,7 +138,8 @@ fn a_rare_failure_keeps_its_first_commit_and_stays_open() {
     nights.0[1..].iter_mut().for_each(|(_, night, _)| *night = Campaign::default());
     assert_eq!(nights.add("a", 0, 500), state(Rare, "..2"));
     let records = nights.0[0].1.history.records.as_ref().unwrap();
-    let numbers = "in 2 of 140 runs from 2 to 4, and in none of 1,000 since; resolved after 1,256";
+    let numbers =
+        "in 2 of 140 runs from 2 to 4, and in none of 1,000 since; resolved after 1,256 clean runs";
     assert_eq!(records[0].numbers(), numbers);
     assert_eq!(nights.add("a", 0, 256), state(Resolved, "..2"));
 }

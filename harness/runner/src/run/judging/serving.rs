@@ -234,10 +234,11 @@ fn stale_connections(calm: &[Calm<'_>], errors: &Errors) -> BTreeSet<u64> {
 }
 
 /// The first error of each long outage of one node and kind of request. The node must have served that kind in its
-/// present role. After a fault or an election it may still be recovering, until it has served a read again, or a
-/// change. If it serves reads and others take changes, it has only the recovery limit for that.
+/// present role. After a fault or an election it may still be recovering, until it has served a read of the
+/// workload again, or a change. If it serves reads and others take changes, it has only the recovery limit for that.
 fn outages<'a>(input: &Input<'_>, calm: &[Calm<'a>], errors: &Errors) -> Vec<Found<'a>> {
-    let (mut offered, mut recovered) = (BTreeSet::new(), BTreeSet::<(usize, _, bool)>::new());
+    let (mut offered, mut recovered) =
+        (BTreeSet::new(), BTreeSet::<((usize, &str), _, bool)>::new());
     let mut open = BTreeMap::<_, Vec<&TimedOperation<'_>>>::new();
     let (mut all, mut calm_since) = (Vec::new(), BTreeMap::new());
     for &Calm { operation, period, upheavals, leads } in calm {
@@ -245,11 +246,12 @@ fn outages<'a>(input: &Input<'_>, calm: &[Calm<'a>], errors: &Errors) -> Vec<Fou
         let is_overdue = time.saturating_sub(*calm_since.entry(upheavals).or_insert(time))
             > input.facts.recovery_limit;
         let (node, kind) = (operation.node(), input.kind(operation));
-        let (offer, recovery) = ((node, leads, kind), (upheavals, node, kind.is_read));
+        let (offer, recovery) =
+            ((node, leads, kind), ((upheavals, kind.workload), node, kind.is_read));
         // The check of the recovery judges a node that serves nothing, and a cluster that takes no changes.
         let lacks_only_changes = || {
-            recovered.contains(&(upheavals, node, true))
-                && recovered.iter().any(|it| it.0 == upheavals && !it.2)
+            recovered.contains(&(recovery.0, node, true))
+                && recovered.iter().any(|it| it.0 == recovery.0 && !it.2)
         };
         if errors.is_served(operation) {
             offered.insert(offer);

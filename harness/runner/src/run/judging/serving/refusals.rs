@@ -216,8 +216,8 @@ fn of_lock(operations: &[&TimedOperation<'_>], periods: &Periods) -> Vec<u64> {
     found
 }
 
-/// The refused `transactions` that are not among the `overlapping` operations, had the money if they are transfers, and whose node must have known the
-/// latest change of each of their items.
+/// The refused `transactions` that are not among the `overlapping` operations, had the money if they are transfers,
+/// and whose node must have known the latest change of each of their items.
 fn without_rival(
     transactions: &[&TimedOperation<'_>],
     overlapping: &BTreeSet<u64>,

@@ -366,6 +366,8 @@ fn the_successes_of_another_workload_do_not_end_an_outage() {
         _ => (1, "read", Value::Null, !(5..13).contains(&(number / 20))),
     };
     assert_eq!(check_cluster(&[], false, |_| 1, requests).anomalies[0].kind, LONG_OUTAGE);
+    // Nor do they end the recovery from a fault.
+    assert!(!cluster_fails(&[fault(5..6)], |_| 1, requests));
 }
 
 #[test]
