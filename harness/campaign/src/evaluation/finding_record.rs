@@ -43,7 +43,7 @@ pub(crate) struct Description {
 #[serde(rename_all = "kebab-case")]
 pub(super) enum RunKind {
     /// The runs of a case, or of a workload of a search. The definition is a digest of the case's options, because
-    /// with others, such as a shorter time limit, the case may miss the failure. A search has none.
+    /// with others, such as a shorter time limit, the case may miss the failure.
     Case { name: String, definition: String },
     /// The clusters of the in-process search.
     InProcess,
@@ -124,6 +124,20 @@ impl FindingRecord {
     /// Whether the failure has occurred in a case with this name.
     pub(super) fn has_case(&self, case: &str) -> bool {
         self.rates.iter().any(|it| matches!(&it.kind, RunKind::Case { name, .. } if name == case))
+    }
+
+    /// After a rollback, the failure may occur on a commit from before its first sighting. That commit and the later
+    /// ones are then not good.
+    pub(super) fn add_sighting(&mut self, sighting: Sighting) {
+        let oldest = self.campaigns_before.iter().rposition(|it| it.commit == sighting.commit);
+        if let Some(oldest) = oldest {
+            self.first.commit.clone_from(&sighting.commit);
+            self.campaigns_before.drain(..=oldest);
+            for rate in &mut self.rates {
+                rate.runs += rate.before.drain(..=oldest).sum::<u64>();
+            }
+        }
+        (self.campaigns_since, self.last) = (0, sighting);
     }
 
     fn total(&self, number: fn(&Rate) -> u64) -> u64 {

@@ -62,9 +62,11 @@ pub(crate) fn current_commit() -> Option<String> {
 }
 
 impl History {
-    /// The campaign's commit, or else `name`, the name of the campaign's folder.
+    /// The commit of all shards of the campaign, or else `name`, the name of the campaign's folder.
     pub(crate) fn commit_or(&self, name: &str) -> String {
-        self.commits.first().map_or(name, String::as_str).to_owned()
+        let first = self.commits.first();
+        let common = first.filter(|first| self.commits.iter().all(|it| it == *first));
+        common.map_or(name, String::as_str).to_owned()
     }
 
     /// Removes private texts from the records, which outlive the campaigns that know what is private.
@@ -101,7 +103,7 @@ impl History {
 }
 
 /// A digest of the name and the options of each case of a suite run, followed by that of its runs if it is known.
-/// The key is the name. A search has none.
+/// The key is the name. A search has a digest of its settings for each workload.
 pub(crate) type Definitions = BTreeMap<String, String>;
 
 /// One of the campaigns that are compared.
@@ -200,7 +202,19 @@ impl<'a> Compared<'a> {
                 records.push(self.new_record(finding, earlier));
                 seen.push(Vec::new());
             }
-            known.iter().for_each(|it| seen[*it].push((number, finding)));
+            for &position in &known {
+                let record = &mut records[position];
+                if record.is_resolved() {
+                    // The failure has a new cause, which the commits of the old one would exclude.
+                    let since =
+                        earlier.iter().take_while(|it| it.name != record.last.campaign).count();
+                    *record = FindingRecord {
+                        id: record.id.clone(),
+                        ..self.new_record(finding, &earlier[..since])
+                    };
+                }
+                seen[position].push((number, finding));
+            }
             positions.push((finding.example.id(), known[0]));
         }
         records.iter_mut().zip(&seen).for_each(|(record, seen)| self.count(record, seen, earlier));
@@ -357,11 +371,9 @@ impl<'a> Compared<'a> {
             let failed = failed.get(&rate.kind).copied().unwrap_or(0);
             record.has_gaps |= rate.clean_runs > 0;
             rate.failed += failed;
-            // The number of clusters includes those that have failed.
-            rate.runs += std::mem::take(&mut rate.clean_runs)
-                + if rate.kind == RunKind::InProcess { runs.max(failed) } else { runs + failed };
+            rate.runs += std::mem::take(&mut rate.clean_runs) + runs + failed;
         }
-        (record.campaigns_since, record.last) = (0, self.sighting());
+        record.add_sighting(self.sighting());
         record.profile = finding.profile.for_record();
         let quoted = &finding.smallest;
         record.description = Description {
@@ -389,9 +401,14 @@ impl<'a> Compared<'a> {
             };
             record.triggers.iter().any(|it| had.meet_faults(it)).then_some(position)
         };
-        let clusters = |it: &Rate| {
-            if it.kind == RunKind::InProcess { self.campaign.history.clusters } else { 0 }
-        };
+        let failed = self
+            .campaign
+            .journal
+            .runs
+            .iter()
+            .filter(|it| it.purpose == RunPurpose::StoreSimulation);
+        let passed = self.campaign.history.clusters.saturating_sub(failed.count() as u64);
+        let clusters = |it: &Rate| if it.kind == RunKind::InProcess { passed } else { 0 };
         let mut runs = Vec::from_iter(record.rates.iter().map(clusters));
         for (case, CaseCounts { valid, .. }) in &counts.cases {
             rate_of(case).into_iter().for_each(|position| runs[position] += valid);

@@ -4,10 +4,12 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use runner::run::records::own_files;
+use systems::seed::stream_seed;
 
 use super::GROUP;
 use super::state::{FILE, State, verdict_words};
 use crate::archive::{CampaignGroup, CampaignSummary, Pruned, Retention};
+use crate::evaluation::Definitions;
 use crate::executor::folder::{CampaignFolder, CampaignFolders, FolderLock, INDEX};
 use crate::executor::redaction::Redactor;
 use crate::render::links::write_index;
@@ -45,10 +47,18 @@ pub(super) fn compare(
         .filter(|it| it.state.has_system_of(state));
     let earlier = Vec::from_iter(earlier.take(COMPARED));
     let earlier =
-        earlier.iter().map(|it| (it.night.name(), &it.state.campaign, Default::default()));
-    state.campaign.compare(own.name(), state.explored, Default::default(), earlier);
+        earlier.iter().map(|it| (it.night.name(), &it.state.campaign, definitions(&it.state)));
+    state.campaign.compare(own.name(), state.explored, definitions(state), earlier);
     state.campaign.history.redact_records(&Redactor::of_results(folder)?);
     Ok(())
+}
+
+/// A search with other settings, or without an upgrade, may be unable to show a failure in any workload.
+fn definitions(state: &State) -> Definitions {
+    let text = format!("{} {}", state.scope.upgrade_to.is_some(), state.settings);
+    let digest = format!("{:016x}", stream_seed(0, &text));
+    let workloads = state.campaign.journal.runs.iter().flat_map(|run| run.tested_cases());
+    workloads.map(|workload| (workload.to_owned(), digest.clone())).collect()
 }
 
 /// The fault plans of the store's simulation that the search in this folder has written.

@@ -40,6 +40,22 @@ fn a_constant_failure_gets_its_commits_at_once_and_is_soon_resolved() {
     assert_eq!(nights.add("a", 5, 0), state(Ongoing, "1..3"));
     assert_eq!(nights.add("a", 0, 1), state(Gone, "1..3"));
     assert_eq!([nights.add("a", 0, 5), nights.add("a", 0, 5)], [state(Resolved, "1..3"), None]);
+    // A regression has commits of its own.
+    assert_eq!(nights.add("a", 5, 0), state(New, "8..9"));
+}
+
+#[test]
+fn a_commit_is_no_longer_good_once_the_failure_has_occurred_on_it() {
+    let mut nights = Nights::default();
+    nights.add("a", 0, 100);
+    nights.add("a", 0, 5);
+    assert_eq!(nights.add("a", 5, 0), state(New, "2..3"));
+    let mut rollback = campaign([outcome("a", &["kill"], &[PANIC])]);
+    rollback.history.commits.push("2".to_owned());
+    let earlier = nights.0.iter().map(|it| (it.0.as_str(), &it.1, it.2.clone()));
+    rollback.compare("4", 0, nights.0[0].2.clone(), earlier);
+    let age = &rollback.history.ages[0].1;
+    assert_eq!([age.last_good.as_deref(), age.first_bad.as_deref()], [Some("1"), Some("2")]);
 }
 
 #[test]
@@ -185,5 +201,6 @@ fn a_merged_campaign_names_the_different_commits_of_its_shards() {
         shard
     });
     whole.append(other);
+    assert_eq!(whole.history.commit_or("tonight"), "tonight");
     assert!(finished(&whole).notes.iter().any(|note| note.lines == ["a1", "b2"]));
 }
