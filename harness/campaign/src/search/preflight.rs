@@ -45,6 +45,8 @@ const SIMULATED_SLOWDOWN: u32 = 10;
 /// Maximum number of seeds for a system whose nodes exit. A defect rarely shows with all of them, and a system that
 /// cannot run in this world always does.
 const SEEDS_MAX: usize = 10;
+/// The same if the search would go on in the other world, and so would miss a defect that has shown with all seeds.
+const SEEDS_BEFORE_FALLBACK: usize = 20;
 /// No further seed is tried after this time.
 const SEEDS_TIMEOUT: Duration = Duration::from_secs(30);
 /// Number of lines of stderr that explain a run without results.
@@ -245,7 +247,8 @@ fn try_seeds(
 ) -> anyhow::Result<Option<Attempt>> {
     let began = Instant::now();
     let mut failed: Vec<Attempt> = Vec::new();
-    while failed.len() < SEEDS_MAX && (failed.is_empty() || began.elapsed() < SEEDS_TIMEOUT) {
+    let seeds = if timeout.is_some() { SEEDS_BEFORE_FALLBACK } else { SEEDS_MAX };
+    while failed.len() < seeds && (failed.is_empty() || began.elapsed() < SEEDS_TIMEOUT) {
         let Some(mut attempt) = attempt(runs, root, plan, measured, world, timeout)? else {
             // The notes stay, so the command that continues reports the exits.
             return Ok(None);
@@ -257,7 +260,8 @@ fn try_seeds(
             return Ok(Some(attempt));
         }
         failed.push(attempt);
-        if !is_repeated {
+        // Another kind of failure does not explain the exit with the first seed.
+        if !is_repeated && failed.len() == 1 {
             break;
         }
     }
