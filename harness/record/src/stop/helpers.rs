@@ -146,11 +146,14 @@ mod tests {
     #[test]
     fn the_background_job_of_a_script_that_has_ended_is_killed() {
         let mut command = Command::new("sh");
-        command.args(["-c", "sleep 90 &"]).stdout(Stdio::piped());
+        command.args(["-c", "sh -c 'echo; sleep 90; :' &"]).stdout(Stdio::piped());
         let (mut child, helper) = Helper::spawn(&mut command).unwrap();
+        let mut output = child.stdout.take().unwrap();
+        // /proc shows no environment of a process that is in the middle of execve(2).
+        output.read_exact(&mut [0]).unwrap();
         child.wait().unwrap();
         helper.kill_orphans();
-        assert!(is_closed_soon(child.stdout.take().unwrap()));
+        assert!(is_closed_soon(output));
     }
 
     #[test]
